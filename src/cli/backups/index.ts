@@ -1,6 +1,6 @@
 // backup run|verify|list|delete|access: backs up the volumes of services, and shows their backups.
 import type { Command } from '@commander-js/extra-typings';
-import { advise, commandFor, commandLine } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { changingFilesNote, contentWords } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -8,8 +8,7 @@ import type { BackupDeletion } from '#ops/backups/delete.ts';
 import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
 import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { findStack } from '#cli/core/service-or-stack.ts';
-import { followStack } from '#cli/output/stack.ts';
+import { findStackFirst } from '#cli/core/service-or-stack.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { withConfirmation } from '#cli/output/host-access.ts';
@@ -17,6 +16,7 @@ import { printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { addRestoreCommand } from './restore.ts';
+import { backUpStack, listOfStack, verifyStack } from './stack.ts';
 import { addTargetCommands } from './target.ts';
 import { showActivities, showActivity } from '#cli/activities/show.ts';
 
@@ -24,15 +24,13 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
   const group = program.command('backup');
   addTargetCommands(group, stdin);
   group.command('run <service|stack>').run(async (context, name) => {
-    const stack = await findStack(context, name, 'change');
-    return stack === undefined ? run(context, { slots: name }) : runForStack(context, stack);
+    const stack = await findStackFirst(context, name, 'change');
+    return stack === undefined ? run(context, { slots: name }) : backUpStack(context, stack);
   });
   group.command('verify <service|stack> [id]').run(async (context, name, snapshot) => {
-    const stack = await findStack(context, name, 'change');
+    const stack = await findStackFirst(context, name, 'change');
     if (stack === undefined) return run(context, { slots: name, snapshot, task: 'verify' });
-    if (snapshot !== undefined)
-      throw new PhotonError('invalid_argument', `the id of a backup needs a service, and ${stack} is a stack`);
-    return runForStack(context, stack, { task: 'verify' });
+    return verifyStack(context, stack, snapshot);
   });
   addRestoreCommand(group);
   group.command('include <name>').run((context, name) => include(context, name, true));
@@ -70,32 +68,6 @@ async function run(context: Context, input: BackupRun): Promise<number> {
   return showActivity(context, { kind: 'backup-request', name: requested.request });
 }
 
-/** Returns the backups of the services of a stack. Throws `not_found` if there are none. */
-async function listOfStack({ ops, terminal }: Context, stack: string): Promise<ListedBackups[]> {
-  const services = await followStack(terminal, ops.selectServices({ stack }));
-  const found = (await ops.listBackups({})).filter(({ service }) => services.some(({ name }) => name === service));
-  if (found.length > 0) return found;
-
-  const problem = `there are no backups of the stack ${stack}`;
-  if ((await ops.listBackupTargets()).length === 0)
-    throw new PhotonError('not_found', `${problem}: the cluster has no backup target`, {
-      next: advise`Add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
-    });
-  throw new PhotonError('not_found', problem, {
-    next: advise`To see whether it has volumes, and whether they are backed up: ${commandFor('listVolumes')}`,
-  });
-}
-
-/** Backs up or verifies each service of a stack that has backups, even if one of them fails. Returns the exit code. */
-async function runForStack(context: Context, stack: string, options: Pick<BackupRun, 'task'> = {}): Promise<number> {
-  const services = new Set((await listOfStack(context, stack)).map(({ service }) => service));
-  const requests = await Promise.all([...services].map((slots) => context.ops.runBackup({ slots, ...options })));
-  printResult(context, requests, () => undefined);
-
-  const ids = requests.map(({ request }) => ({ kind: 'backup-request', name: request }) as const);
-  return showActivities(context, ids);
-}
-
 /** Deletes backups after a confirmation, and waits for the deletion unless their files stay. */
 async function deleteBackups(context: Context, input: BackupDeletion, yes: boolean): Promise<number> {
   const { ops, terminal } = context;
@@ -120,12 +92,13 @@ async function include(context: Context, name: string, isIncluded: boolean): Pro
   });
 }
 
-/** Prints the backups of all services or of a stack, or the snapshots of one service, and then their problems. */
-async function list(context: Context, name: string | undefined): Promise<void> {
+/** Prints the backups of all services, of a stack or of one service, and then their problems. */
+async function list(context: Context, slots: string | undefined): Promise<void> {
   const { colour, err, out } = context.terminal;
-  const stack = name === undefined ? undefined : await findStack(context, name, 'read');
-  const slots = stack === undefined ? name : undefined;
-  const listed = stack === undefined ? await context.ops.listBackups({ slots }) : await listOfStack(context, stack);
+  const stack = slots === undefined ? undefined : await findStackFirst(context, slots, 'read');
+  if (stack !== undefined) return listOfStack(context, stack);
+
+  const listed = await context.ops.listBackups({ slots });
   printResult(context, listed, (found) => {
     const [head = [], ...rows] = (slots === undefined ? slotTable : snapshotTable)(found, context.clock.now());
     out(renderTable(head, rows, colour));

@@ -46,13 +46,17 @@ test('the name of a stack means all its services that have rollouts', async () =
   assert.equal(await outputOf(context, 'rollout history shop'), await outputOf(context, 'rollout history stack/shop'));
 });
 
-test('if a stack has no backups, the advice is to add a target, or else to check its volumes', async () => {
+test('if a stack has no backups, the advice is to add a target, or else to make one', async () => {
   const context = await twoStacks();
   for (const verb of ['run', 'verify', 'list'])
     await expect(run(context, ['backup', verb, 'shop']), 1, /has no backup target.*backup target add NAME LOCATION/);
 
   await outputOf(context, 'backup target add near /srv/backups');
-  await expect(run(context, ['backup', 'run', 'shop']), 1, /there are no backups of the stack shop\..*volume list/);
+  await expect(
+    run(context, ['backup', 'list', 'shop']),
+    1,
+    /there are no backups of the whole stack shop\..*backup run shop/,
+  );
 });
 
 test('if a stack has the short name of a service of another stack, a change is refused', async () => {

@@ -42,6 +42,21 @@ export async function findStack(
   return stackIn(text) ?? choose(context, text, await context.ops.resolveName({ name: text }), purpose).stack;
 }
 
+/**
+ * Returns the stack that a name means for the commands of backups; undefined for a service. The stack `gitea` wins over
+ * the short name of its own service, as the backup of that alone would lack the app's database.
+ */
+export async function findStackFirst(
+  context: Context,
+  text: string,
+  purpose: 'read' | 'change',
+): Promise<string | undefined> {
+  const namedStack = stackIn(text);
+  if (namedStack !== undefined) return namedStack;
+  const owners = await context.ops.resolveName({ name: text });
+  return owners.service === `${owners.stack}-${text}` ? owners.stack : choose(context, text, owners, purpose).stack;
+}
+
 /** Returns the subject of `why`, `logs` or `events`: `stack/NAME`, the full name of a service, or else the text itself. */
 export async function completeSubject(context: Context, name: string, { orNode = false } = {}): Promise<string> {
   const { service, stack } = choose(context, name, await context.ops.resolveName({ name, orNode }), 'read');

@@ -10,7 +10,16 @@ import { Meter } from '#dashboard/ui/usage.tsx';
 export type Activity = ResultOf<'listActivities'>[number];
 type ActivityKind = Activity['kind'];
 
-const watch = ['move', 'volume-order', 'rebalance', 'reboot', 'database-change', 'takeover', 'backup-request'] as const;
+const watch = [
+  'move',
+  'volume-order',
+  'rebalance',
+  'reboot',
+  'database-change',
+  'takeover',
+  'backup-request',
+  'stack-backup',
+] as const;
 
 /** Returns the activities of a kind, or of all kinds; the newest first. */
 export function useActivities(kind?: ActivityKind) {

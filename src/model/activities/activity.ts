@@ -12,6 +12,7 @@ export const activityKinds = [
   'takeover',
   'hand-back',
   'backup-request',
+  'stack-backup',
   'backup-deletion',
 ] as const;
 

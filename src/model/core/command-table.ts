@@ -148,6 +148,7 @@ export const operationCommands = {
   restoreBackup: ['backup restore', { slots: arg, snapshot: optionalArg, skipDamaged: toggle('--skip-damaged'), as: option('--as'), isMachineOff: toggle('--machine-is-off') }],
   restoreRevision: ['backup restore', { slots: arg, at: option('--at'), toRevision: requiredOption('--to-revision') }],
   runBackup: ['backup run', { slots: arg }],
+  runStackBackup: ['backup run', { stack: arg }],
   testBackupTarget: ['backup target test', { name: arg }],
 
   // Databases

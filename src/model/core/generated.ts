@@ -7104,6 +7104,17 @@ export interface StackBackup {
      * Why it was not saved.
      */
     problem?: string;
+    /**
+     * For a server: its backup, as a role for the stack may not read the server's records.
+     */
+    saved?: {
+      id: SnapshotId;
+      target: DnsLabel;
+      /**
+       * When it was made.
+       */
+      at: Timestamp;
+    };
   }[];
   /**
    * When its last part ended.

@@ -86,6 +86,11 @@ export function statusAfter(
   return next;
 }
 
+/** Checks whether the records of a deployment are written, and the controller does not take them back. */
+export function isRolledOut({ is_written: isWritten = false, status }: KeptDeployment): boolean {
+  return isWritten || (status?.applied === true && status.state !== 'rolling_back');
+}
+
 /** Returns how long a deployment took, in ms; undefined until it has ended, or if that was not recorded. */
 export function durationOf(status: DeploymentStatus | undefined): number | undefined {
   if (!status || !hasOutcome(status) || status.uid === convertedUid) return undefined;

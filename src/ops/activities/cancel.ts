@@ -46,6 +46,7 @@ const cancellers: Record<ActivityKind, (context: OpContext, id: ActivityId) => P
   takeover: cancelTakeover,
   'hand-back': (_context, id) => refuse(id, 'Wait for its end'),
   'backup-request': (_context, id) => refuse(id, 'Wait for its end'),
+  'stack-backup': (_context, id) => refuse(id, 'Wait for its end'),
   'backup-deletion': (_context, id) => refuse(id, 'Wait for its end'),
 };
 

@@ -19,7 +19,7 @@ import { isOfDatabase } from '#plan/databases/records.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { isOutdated } from '#plan/stacks/defaults.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
-import { isRolledOut, type StackState } from '#plan/stacks/deployments.ts';
+import type { StackState } from '#plan/stacks/deployments.ts';
 import { nextRestart } from '#plan/stacks/local-tags.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
@@ -32,7 +32,7 @@ import { planPulls } from './pulls.ts';
 import { readContent, readInherited, readStackState } from './record.ts';
 import { readStack } from './records.ts';
 import { recordsIn } from '#plan/core/entries.ts';
-import { hasOutcome } from '#model/stacks/deployments.ts';
+import { isRolledOut, hasOutcome } from '#model/stacks/deployments.ts';
 import { planWithSameFiles } from '#plan/stacks/deployment-plan.ts';
 import { refuseOldFormat, storeDeployment } from './store.ts';
 

@@ -79,7 +79,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     // A deployer writes only these: `src/plan/backups/access.test.ts`.
     harmless: 'stack backup_id trigger created_at',
     executes: `before started_at deployment deployment_uid parts.service parts.slot parts.sources parts.databases
-      parts.problem ended_at problem`,
+      parts.saved.id parts.saved.target parts.saved.at parts.problem ended_at problem`,
   },
   'database-change': {
     harmless: `service stack request_id upgrade.image upgrade.previous_volume cancelled was_cancelled phase since message outcome problem output

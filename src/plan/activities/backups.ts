@@ -1,9 +1,19 @@
-// Shows requests for a backup or a verification, and deletions of backups, as activities. Pure.
+// Shows requests for a backup or a verification, backups of stacks, and deletions of backups, as activities. Pure.
 import { type Activity, type ActivityStatus, waitingForController } from '#model/activities/activity.ts';
 import { bytesText } from '#model/core/bytes.ts';
-import type { Backup, BackupRequest } from '#model/core/generated.ts';
+import type { Backup, BackupRequest, StackBackup } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { isDeletion } from '#plan/backups/damage.ts';
+import { describeInstant } from '#model/backups/words.ts';
+import {
+  runOf,
+  spreadOf,
+  stateOfPart,
+  type WholeBackup,
+  wholeBackupOf,
+  whyIncomplete,
+} from '#plan/backups/stack-backups.ts';
+import { slotName } from '#plan/volumes/move-record.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { recordsIn } from '#plan/databases/change.ts';
 
@@ -54,20 +64,65 @@ function describeResult(task: BackupRequest['task'], { problem, snapshot: id, wa
 }
 
 /** Returns the status of a request while it waits for the result of this slot. */
-function slotStatus({ orders }: ClusterTables, request: BackupRequest, { obstacle, running }: Backup): ActivityStatus {
+function slotStatus(tables: ClusterTables, request: BackupRequest, { obstacle, running }: Backup): ActivityStatus {
   if (!running) return { state: request.results ? 'running' : 'queued', message: obstacle ?? waitingForController };
   if (!running.requests?.includes(request.request_id))
     return { state: 'running', message: 'waiting for an earlier backup or verification' };
+  return { state: 'running', message: describeAttempt(tables, running) };
+}
 
+function describeAttempt({ orders }: ClusterTables, running: NonNullable<Backup['running']>): string {
   const order = orders.get(running.node_id)?.get(running.order_id)?.record;
   const status = order && statusOfStep(order);
   const { bytes, problem, total_bytes: total } = status?.state === 'running' ? status : {};
   const copied = bytes && total ? `${bytesText(bytes)} of ${bytesText(total)}` : undefined;
   const detail = problem ?? copied;
 
-  const verb = request.task === 'backup' ? 'saving' : 'restoring and checking';
+  const verb = running.task === 'backup' ? 'saving' : 'restoring and checking';
   const doing = `${verb} on ${running.node_id}${running.held_at ? ', stopped' : ''}`;
-  return { state: 'running', message: detail ? `${doing}: ${detail}` : doing };
+  return detail ? `${doing}: ${detail}` : doing;
+}
+
+export function stackBackupActivity(tables: ClusterTables, record: StackBackup): Activity {
+  return {
+    kind: 'stack-backup',
+    name: runOf(record),
+    description: `backup of the stack ${record.stack}`,
+    stack: record.stack,
+    since: record.ended_at ?? record.created_at,
+    is_cancellable: false,
+    ...stackBackupStatus(tables, record),
+  };
+}
+
+/** Returns the status of a stack's backup: its result, or the progress of each part that has not ended. */
+function stackBackupStatus(tables: ClusterTables, record: StackBackup): ActivityStatus {
+  if (record.ended_at !== undefined) return resultOf(tables, wholeBackupOf(tables, record));
+  if (!record.parts) {
+    const isBehind = recordsIn(tables.stackBackups.get(record.stack)).some(({ ended_at: at, parts }) => parts && !at);
+    return { state: 'queued', message: isBehind ? 'waiting for an earlier backup of the stack' : waitingForController };
+  }
+
+  const open = record.parts.flatMap((part) => {
+    const state = stateOfPart(tables, record, part);
+    const { obstacle, running } = tables.backups.get(part.service)?.get(String(part.slot))?.record ?? {};
+    if (state === 'runs' && running) return `${slotName(part)}: ${describeAttempt(tables, running)}`;
+    return state === 'waits' ? `${slotName(part)}: ${obstacle ?? 'waiting'}` : [];
+  });
+  return { state: 'running', message: open.join('; ') || 'finishing', share: 1 - open.length / record.parts.length };
+}
+
+function resultOf({ backups }: ClusterTables, backup: WholeBackup): ActivityStatus {
+  const { isComplete, parts, record } = backup;
+  if (!isComplete) return { state: 'failed', message: `incomplete: ${whyIncomplete(backup)}` };
+
+  const warnings = parts.flatMap((part) => {
+    const { run, warning } = backups.get(part.service)?.get(String(part.slot))?.record.backup ?? {};
+    return run === runOf(record) && warning !== undefined ? `${slotName(part)}: ${warning}` : [];
+  });
+  const saved = `saved ${record.backup_id} with ${parts.map(slotName).join(', ')}`;
+  const instant = describeInstant({ ...record, spread_s: spreadOf(backup) });
+  return { state: 'succeeded', message: [saved, instant, ...warnings].join('; ') };
 }
 
 /** Returns the deletions that are open or have failed. The controller removes one that has succeeded. */

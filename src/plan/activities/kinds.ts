@@ -6,7 +6,7 @@ import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { recordsIn } from '#plan/databases/change.ts';
 import { isRebooting } from '#plan/reboots/record.ts';
 import { movesOf } from '#plan/volumes/move-record.ts';
-import { deletionActivity, deletionsOf, requestActivity } from './backups.ts';
+import { deletionActivity, deletionsOf, requestActivity, stackBackupActivity } from './backups.ts';
 import { changeActivity } from './database-change.ts';
 import { drainActivity } from './drain.ts';
 import { moveActivity, rebalanceActivity } from './moves.ts';
@@ -81,6 +81,20 @@ export const activitySources: Readonly<Record<ActivityKind, ActivitySource>> = {
       [...entriesOf(tables.backupRequests)]
         .sort((a, b) => a.createRevision - b.createRevision)
         .map(({ record }) => requestActivity(tables, record)),
+  },
+  'stack-backup': {
+    records: ['stack-backup', 'backup', 'volume-order'],
+    // Those of a schedule would crowd out all other activities.
+    list: (tables) =>
+      entriesOf(tables.stackBackups)
+        .filter(({ record }) => record.trigger !== 'schedule' || record.ended_at === undefined)
+        .sort((a, b) => a.createRevision - b.createRevision)
+        .map(({ record }) => stackBackupActivity(tables, record)),
+    find(tables, name) {
+      const [stack = '', id = ''] = name.split('/');
+      const record = tables.stackBackups.get(stack)?.get(id)?.record;
+      return record && stackBackupActivity(tables, record);
+    },
   },
   'backup-deletion': {
     records: ['backup', 'archive'],

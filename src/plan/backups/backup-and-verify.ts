@@ -249,8 +249,11 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
   if (newBackup && running.snapshot === undefined) {
     // The reported time is clamped to the duration of the attempt.
     const at = timestamp(Math.min(Math.max(parseTimestamp(newBackup.at) ?? 0, startedMs), nowMs));
+    // A node must not choose the backup of a stack that it is a part of.
+    const { run: _reported, ...saved } = newBackup;
     snapshots.unshift({
-      ...newBackup,
+      ...saved,
+      ...(running.run !== undefined && { run: running.run }),
       target,
       at,
       ...(bytes !== undefined && { bytes }),
@@ -322,6 +325,7 @@ function end(
     ...(problem !== undefined && { problem, failures: (record[running.task]?.failures ?? 0) + 1 }),
     ...(isInconclusive && { inconclusive: true }),
     ...(warning !== undefined && { warning }),
+    ...(running.run !== undefined && { run: running.run }),
   };
 
   const requestWrites = resultWrites(context, record, running.requests ?? [], result);

@@ -12,6 +12,7 @@ import { minRetentionDaysOf, type Snapshot, sparingLastDumps, surplusSnapshots }
 import { isSpared } from './second-writer.ts';
 import { backupSettingsOf } from './settings.ts';
 import { hasInvalidStack, type Subject } from './slot-data.ts';
+import { keptRuns } from './stack-retention.ts';
 
 /** The expired backups of a slot at one target. */
 export interface Expiry {
@@ -30,9 +31,13 @@ export function expiringWith(
   target: BackupTarget,
   { newestMs, trustedMs }: { newestMs: number; trustedMs: number },
 ): string[] {
-  // Despite the retention, a backup stays if it may be the only one with a volume or a missing database, or if another
-  // cluster that writes to the repository may need it.
+  const stacks = new Set(record.snapshots.flatMap(({ run }) => run?.split('/', 1) ?? []));
+  const runs = new Set([...stacks].flatMap((stack) => [...keptRuns(tables, stack, trustedMs)]));
+
+  // Despite the slot's retention, a backup stays if it is a part of a stack's backup that stays, if it may be the only
+  // one with a volume or a missing database, or if another cluster that writes to the repository may need it.
   const mustStay = (backup: Snapshot): boolean =>
+    runs.has(backup.run ?? '') ||
     backup.last_of?.some((source) => volume.sources.includes(source)) ||
     precedesLoss(record, backup) ||
     isSpared(record, parseTimestamp(backup.at) ?? 0, trustedMs);

@@ -68,20 +68,30 @@ function surplusByTime(
     ),
   );
 
-  const counted = [...times.keys()].slice(isAhead(nowMs, trustedMs) ? 1 : 0);
-
-  // The first one of each day, because an intruder can add later ones.
-  const days = Map.groupBy(counted, (index) => periodOf.daily(times[index] ?? 0, index));
-  for (const day of [...days.values()].slice(0, minDays)) keptIndexes.add(day.at(-1) ?? 0);
+  const skipped = isAhead(nowMs, trustedMs) ? 1 : 0;
+  for (const index of keptByTime(times.slice(skipped), keep, minDays)) keptIndexes.add(index + skipped);
 
   if (neededAt !== undefined)
     keptIndexes.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(neededAt) ?? 0)));
-
-  for (const [name, period] of Object.entries(periodOf)) {
-    const periods = Map.groupBy(counted, (index) => period(times[index] ?? 0, index));
-    for (const [newest = 0] of [...periods.values()].slice(0, keep[name as keyof Keep] ?? 0)) keptIndexes.add(newest);
-  }
   return snapshots.filter((_, index) => !keptIndexes.has(index + 1));
+}
+
+/**
+ * Returns the indexes of the times (newest first) that stay: the first of each of the last `minDays` days, and the
+ * newest of each period that `keep` counts.
+ */
+export function keptByTime(times: readonly number[], keep: Keep, minDays: number): Set<number> {
+  const groupedBy = (period: (typeof periodOf)[keyof Keep]): number[][] => [
+    ...Map.groupBy(times.keys(), (index) => period(times[index] ?? 0, index)).values(),
+  ];
+
+  // The first one of each day, because an intruder can add later ones.
+  const kept = new Set<number>();
+  for (const day of groupedBy(periodOf.daily).slice(0, minDays)) kept.add(day.at(-1) ?? 0);
+
+  for (const [name, period] of Object.entries(periodOf))
+    for (const [newest = 0] of groupedBy(period).slice(0, keep[name as keyof Keep] ?? 0)) kept.add(newest);
+  return kept;
 }
 
 /**

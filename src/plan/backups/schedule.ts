@@ -1,16 +1,16 @@
 // Decides when the data of each slot is backed up, and when a backup is verified (ADR 22). Pure.
 // Guarantees: a slot has one attempt at a time, and none during a move. However many times of a schedule were missed,
-// one backup follows. No record of backups is ever deleted here.
+// one backup follows. No record of backups is ever deleted here. A slot of a stack is saved by its stack's runs (ADR 67).
 import { commandName } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
+import type { Backup, BackupRequest, BackupTarget, StackBackup, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isAhead, parseTimestamp, pastMs, timestamp } from '#model/core/time.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { verifiedSlotOf } from './archives.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
@@ -32,12 +32,14 @@ import {
   type Subject,
   whyNotLoaded,
 } from './slot-data.ts';
+import { type Part, runOf } from './stack-backups.ts';
+import { leaveToStack, maxIncompleteRetries, runsByWaitingSlot } from './stack-schedule.ts';
 import { timeoutStartMs, trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 type Task = BackupRequest['task'];
 
 /** How long a request waits for an instance to be ready, or for a move to end. */
-const requestPatienceMs = 600_000;
+export const requestPatienceMs = 600_000;
 
 /** The pause before a damaged backup is replaced, so that a target that damages each one causes no endless series. */
 const afterDamageMs = 600_000;
@@ -47,9 +49,7 @@ const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key
 /** Plans all backups: advances the running attempts, starts those that are due, and cleans up requests and orders. */
 export function planBackups(context: PlanContext): void {
   const { tables } = context.snapshot;
-  // An invalid target may be the default one.
-  const canSchedule =
-    tables.meta?.record.uid !== undefined && ![...tables.invalid.values()].some(({ kind }) => kind === 'backup-target');
+  const canSchedule = hasKnownTargets(tables);
   const subjects = slotsToBackUp(context);
 
   const busyLanes = new Set<string>();
@@ -67,14 +67,20 @@ export function planBackups(context: PlanContext): void {
     else if (!record.prune && isNoLongerBackedUp(entry)) planRecord(context, entry.key, entry, withoutSchedule(record));
   }
 
+  const runs = runsByWaitingSlot(tables);
   for (const [key, subject] of subjects)
     if (canSchedule && !tables.invalid.has(key) && !hasInvalidStack(tables, subject.service))
-      planSlot(context, key, subject, busyLanes);
+      planSlot(context, key, subject, busyLanes, runs.get(`${subject.service.name}/${subject.volume.slot}`));
 
   const archives = entriesOf(tables.archives).flatMap(({ record }) => verifiedSlotOf(record) ?? []);
   endRequests(context, [...[...subjects.values()].map(({ volume }) => volume), ...archives]);
   planPrunes(context, entriesOf(tables.backups).sort(byKey));
   deleteStrayOrders(context);
+}
+
+/** Checks whether the repositories are known. An invalid target may be the default one. */
+function hasKnownTargets({ invalid, meta }: ClusterTables): boolean {
+  return meta?.record.uid !== undefined && !invalid.values().some(({ kind }) => kind === 'backup-target');
 }
 
 /**
@@ -130,18 +136,24 @@ function planRecord(context: PlanContext, key: string, entry: Entry<Backup> | un
 }
 
 /**
- * Plans the backups of one slot: starts the oldest request, or else the backup or verification that is due. If none
- * starts, it records the due times and the obstacle. A request that cannot start fails, except that it waits ten
- * minutes for a temporary obstacle.
+ * Plans the backups of one slot: starts its part of a stack's `run`, or else the oldest request, or else the backup or
+ * verification that is due. If none starts, it records the due times and the obstacle. A request that cannot start
+ * fails, except that it waits ten minutes for a temporary obstacle.
  *
  * `busyLanes`: the pairs of node and stack that have a running attempt. Only scheduled work waits for those.
  */
-function planSlot(context: PlanContext, key: string, subject: Subject, busyLanes: Set<string>): void {
+function planSlot(
+  context: PlanContext,
+  key: string,
+  subject: Subject,
+  busyLanes: Set<string>,
+  run: StackBackup | undefined,
+): void {
   const { nowMs, tables } = context.snapshot;
   const entry = tables.backups.get(subject.service.name)?.get(subject.volume.slot);
   const requests = openRequests(tables, subject.volume);
   if (entry?.record.running || entry?.record.prune) return;
-  if (!entry && !subject.settings.schedule && requests.length === 0) return;
+  if (!entry && !subject.settings.schedule && requests.length === 0 && !run) return;
   if (entry && isInherited(tables.meta?.record, entry.record.repository)) return;
 
   const record = plannedRecord(context, subject, entry?.record);
@@ -153,6 +165,15 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busyLanes
     if (atMs > nowMs) context.blocked.push({ key, ...explain('schedule'), retryAt: atMs });
   const due = nextAttempts.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
 
+  const stored = { key, expect: entry?.modRevision ?? 0, record };
+  if (run) {
+    const start = startOfPart(context, subject, record, run);
+    if ('problem' in start)
+      return planRecord(context, key, entry, { ...record, obstacle: start.problem.slice(0, 1000) });
+    busyLanes.add(laneOf(record));
+    return planStart(context, stored, subject, { ...start, run: runOf(run) }, []);
+  }
+
   const [oldestRequest] = requests;
   const candidates = oldestRequest ? [oldestRequest] : due.map((dueTask) => ({ ...dueTask, snapshot: undefined }));
   let obstacle: string | undefined;
@@ -161,9 +182,10 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busyLanes
     const served = requests.filter((request) => request.task === task && request.snapshot === snapshot).slice(0, 32);
     const requestIds = served.map(({ request_id: id }) => id);
     if (!('problem' in start)) {
+      if (!oldestRequest && task === 'backup' && leaveToStack(context, subject, record)) break;
       if (!oldestRequest && busyLanes.has(laneOf(record))) break;
       busyLanes.add(laneOf(record));
-      return planStart(context, { key, expect: entry?.modRevision ?? 0, record }, subject, start, requestIds);
+      return planStart(context, stored, subject, start, requestIds);
     }
 
     obstacle ??= start.problem.slice(0, 1000);
@@ -332,8 +354,6 @@ function nextRun(
 export const pauseAfterMs = (failures: number, maxMs = 3_600_000): number =>
   Math.min(maxMs, 60_000 * 2 ** (failures - 1));
 
-const maxIncompleteRetries = 4;
-
 /**
  * Returns when the next backup or verification starts, in milliseconds since 1970; undefined if none is scheduled.
  * After a failure, it waits for a growing pause. A failed backup is usually retried after that pause, even before it is
@@ -357,6 +377,35 @@ interface Start extends Approach {
   target: BackupTarget;
   /** The backup to verify. */
   snapshot: Snapshot | undefined;
+  /** The backup of a stack that it is a part of. */
+  run?: string;
+}
+
+/** Returns what the part of a stack's run needs to start now, or the obstacle. A run stops no server of another stack. */
+function startOfPart(context: PlanContext, subject: Subject, record: Backup, run: StackBackup): Start | Obstacle {
+  const stops = subject.settings.stops && subject.service.stack === run.stack;
+  const settings = { ...subject.settings, stops };
+  return startOf(context, { ...subject, settings }, record, { task: 'backup', snapshot: undefined });
+}
+
+/** Returns why a waiting part of a stack's run cannot start; undefined if it starts now, or after its slot's other work. */
+export function obstacleOfPart(context: PlanContext, run: StackBackup, part: Part): Obstacle | undefined {
+  const { tables } = context.snapshot;
+  const slot = String(part.slot);
+  const service = tables.services.get(part.service)?.record;
+  const volume = tables.volumes.get(part.service)?.get(slot)?.record;
+  if (!service || service.kind === 'job' || !volume || sourcesOf(tables, { service, volume }).length === 0)
+    return { problem: 'its service or its data is deleted, or no longer backed up' };
+
+  const isInvalid = tables.invalid.has(context.key('backup', part.service, slot)) || hasInvalidStack(tables, service);
+  if (isInvalid || !hasKnownTargets(tables))
+    return { problem: 'the record of its backups, of its stack or of a target is invalid' };
+
+  const before = tables.backups.get(part.service)?.get(slot)?.record;
+  if (before?.running || before?.prune) return undefined;
+  const subject = { service, volume, settings: backupSettingsOf(service, tables) };
+  const start = startOfPart(context, subject, recordOfSlot(context, subject, before), run);
+  return 'problem' in start ? start : undefined;
 }
 
 /**
@@ -407,7 +456,7 @@ function planStart(
   context: PlanContext,
   { expect, key, record }: { key: string; expect: number; record: Backup },
   subject: Subject,
-  { app, content, revision, snapshot, stops, target }: Start,
+  { app, content, revision, run, snapshot, stops, target }: Start,
   requests: string[],
 ): void {
   const { nonce, nowMs, tables } = context.snapshot;
@@ -429,6 +478,7 @@ function planStart(
     repository: repositoryOf(snapshot ? placeOf(record, snapshot) : record, target),
     app,
     ...(snapshot ? { snapshot: snapshot.id } : { content, forget: idsToDelete(), ...(stops && { step: 'prepare' }) }),
+    ...(run !== undefined && { run }),
   };
   const running = {
     task,
@@ -437,6 +487,7 @@ function planStart(
     started_at: timestamp(nowMs),
     requests,
     ...(revision !== undefined && { revision }),
+    ...(run !== undefined && { run }),
   } as const;
 
   const what = snapshot ? `verify ${snapshot.id}` : `back up to ${target.name}`;
@@ -449,9 +500,8 @@ function planStart(
     key: context.key('volume', service, slot),
     modRevision: tables.volumes.get(service)?.get(slot)?.modRevision ?? 0,
   };
-  planAction(context, 'backup_start', key, `${requests.length > 0 ? 'on request' : 'it is due'}: ${what}`, writes, [
-    guard,
-  ]);
+  const cause = requests.length > 0 ? 'on request' : 'it is due';
+  planAction(context, 'backup_start', key, `${run === undefined ? cause : `for ${run}`}: ${what}`, writes, [guard]);
 }
 
 /**

@@ -9,8 +9,10 @@ import type { Entry } from '#model/store/entry.ts';
 import { planAction, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { slotName } from '#plan/volumes/move-record.ts';
 import { isDamaged } from './damage.ts';
 import type { Snapshot } from './retention.ts';
+import type { SettingsTables } from './settings.ts';
 import { sourcesOf } from './slot-data.ts';
 
 export type Part = NonNullable<StackBackup['parts']>[number];
@@ -28,7 +30,7 @@ export interface WholeBackup {
 export const runOf = ({ backup_id: id, stack }: Pick<StackBackup, 'backup_id' | 'stack'>): string => `${stack}/${id}`;
 
 /** Checks whether the store's format has backups of stacks. */
-export function hasStackBackups({ meta }: Pick<ClusterTables, 'meta'>): boolean {
+export function hasStackBackups({ meta }: Pick<SettingsTables, 'meta'>): boolean {
   return (meta?.record.format ?? firstFormatWithDeployments) >= firstFormatWithDeployments;
 }
 
@@ -92,9 +94,10 @@ export function wholeBackupOf({ backups }: Pick<ClusterTables, 'backups'>, recor
   const run = runOf(record);
   const parts: WholeBackup['parts'] = (record.parts ?? []).map((part) => {
     const slot = backups.get(part.service)?.get(String(part.slot))?.record;
-    const snapshot = slot?.snapshots.find((candidate) => candidate.run === run && candidate.found_at === undefined);
-    const isUsable =
-      slot && snapshot && (snapshot.lacks ?? snapshot.failed_at) === undefined && !isDamaged(slot, snapshot);
+    if (!slot) return part.saved ? { ...part, snapshot: part.saved } : part;
+
+    const snapshot = slot.snapshots.find((candidate) => candidate.run === run && candidate.found_at === undefined);
+    const isUsable = snapshot && (snapshot.lacks ?? snapshot.failed_at) === undefined && !isDamaged(slot, snapshot);
     return isUsable ? { ...part, snapshot } : part;
   });
 
@@ -147,4 +150,32 @@ export function requestStackBackup(
       { key, record, expect: tables.invalid.get(key)?.modRevision ?? 0 },
     ]);
   return undefined;
+}
+
+/** Returns how far a part of a run is, by the record of its slot. */
+export function stateOfPart(
+  { backups }: Pick<ClusterTables, 'backups'>,
+  record: StackBackup,
+  part: Part,
+): 'waits' | 'runs' | 'saved' | { problem: string } {
+  if (part.problem !== undefined) return { problem: part.problem };
+  if (part.saved) return 'saved';
+
+  const run = runOf(record);
+  const { backup: attempt, running, snapshots = [] } = backups.get(part.service)?.get(String(part.slot))?.record ?? {};
+  if (running?.run === run) return 'runs';
+  if (attempt?.run === run) return attempt.problem === undefined ? 'saved' : { problem: attempt.problem };
+  return snapshots.some((snapshot) => snapshot.run === run && snapshot.found_at === undefined) ? 'saved' : 'waits';
+}
+
+/** Returns how long after its first part the last part of a backup began, in seconds. */
+export function spreadOf(backup: Pick<WholeBackup, 'parts'>): number {
+  const times = timesOf(backup);
+  return times.length === 0 ? 0 : Math.ceil((Math.max(...times) - Math.min(...times)) / 1000);
+}
+
+/** Returns why a backup that has ended is not complete. */
+export function whyIncomplete({ parts, record }: WholeBackup): string {
+  const lost = parts.filter(({ snapshot }) => !snapshot).map(slotName);
+  return record.problem ?? `its part ${lost.join(', ')} is deleted, damaged or has failed its verification`;
 }

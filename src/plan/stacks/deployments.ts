@@ -59,11 +59,6 @@ export function expiredDeployments(next: Deployment, history: History): KeptDepl
 export const keepsFiles = ({ type }: DeploymentOrigin): boolean =>
   ['variables', 'overrides', 'pull', 'redeploy', 'scale'].includes(type);
 
-/** Checks whether the records of a deployment are written, and the controller does not take them back. */
-export function isRolledOut({ is_written: isWritten = false, status }: KeptDeployment): boolean {
-  return isWritten || (status?.applied === true && status.state !== 'rolling_back');
-}
-
 /**
  * Returns the backup settings of a stack after a deployment whose files have `requested`. Files remove only what files have
  * set.

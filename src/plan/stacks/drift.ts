@@ -2,12 +2,11 @@
 // Guarantees: a merge keeps each field that only one side has changed.
 import type { SecretUse, Service } from '#model/core/generated.ts';
 import { isObject, ownField, sameJson } from '#model/core/json.ts';
-import type { KeptDeployment } from '#model/stacks/deployments.ts';
+import { isRolledOut, type KeptDeployment } from '#model/stacks/deployments.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { withAuthor } from '#plan/grants/authors.ts';
 import { servicesIn } from './deployment-records.ts';
-import { isRolledOut } from './deployments.ts';
 
 /** Returns `current` with the change from `base` to `next`. If both have changed a field, `next` decides. */
 export function withChange(current: Service, base: Service, next: Service): Service {

@@ -118,13 +118,16 @@ export const dataTexts: CommandTexts = {
   },
   'backup run': {
     summary: 'back up a service or a stack now, and wait for the result',
-    args: { 'service|stack': `${replica}; or a stack, for its services that \`backup list\` shows` },
-    examples: { 'Make a backup before a risky change': 'backup run shop-db' },
+    args: { 'service|stack': `${replica}; or a stack, for all its volumes and databases` },
+    examples: {
+      'Back up an app before a risky change': 'backup run shop',
+      'Back up one service': 'backup run shop-db',
+    },
   },
   'backup list': {
     summary: 'list the backups',
     args: {
-      'service|stack': 'list each backup of this service, or a summary of this stack; by default, of all services',
+      'service|stack': 'list each backup of this service or stack; by default, a summary of all services',
     },
     examples: { 'See what is backed up': 'backup list', 'List the backups of a service': 'backup list shop-db' },
   },
@@ -144,7 +147,7 @@ export const dataTexts: CommandTexts = {
   },
   'backup verify': {
     summary: 'restore a backup to a scratch volume, and check it',
-    args: { 'service|stack': `${replica}; or a stack, for its services that \`backup list\` shows`, id: backup.id },
+    args: { 'service|stack': `${replica}; or a stack, for each part of its backup`, id: backup.id },
     examples: { 'Test the newest backup': 'backup verify shop-db' },
   },
   'backup delete': {

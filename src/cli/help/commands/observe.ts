@@ -41,7 +41,7 @@ export const observeTexts: CommandTexts = {
     args: activity,
     examples: {
       'Follow the move of a volume': 'activity follow move shop_data',
-      'Follow the backups of a stack': 'activity follow backup-request shop',
+      'Follow the backup of a stack': 'activity follow stack-backup shop',
       'Show the result after your machine has rebooted': 'activity follow os-update',
     },
   },

@@ -97,6 +97,9 @@ export const tour: Tour = async (ops, context) => {
     assert.equal((await settle(context, waiting)).result.outcome, outcome);
   }
 
+  await assert.rejects(ops.runStackBackup(context, { stack: 'none' }), { code: 'not_found' });
+  assert.deepEqual(await ops.listStackBackups(context, {}), []);
+
   await assert.rejects(ops.deleteBackups(context, { which: 'damaged' }), /this deletes 1 damaged backup of db/);
   await deleteExpired(ops, context, recordOf('db'));
   await putAs(context, keyOf('demo', 'backup', 'db', '0'), { ...recordOf('db'), damaged });

@@ -43,6 +43,7 @@ import { planMoves } from '#plan/moves/moves.ts';
 import { planMaintenance } from '#plan/backups/maintenance.ts';
 import { missingDatabaseConditions } from '#plan/databases/missing.ts';
 import { planBackups } from '#plan/backups/schedule.ts';
+import { planStackBackups } from '#plan/backups/stack-runs.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 import { planArchives } from '#plan/databases/archive.ts';
 import { endSearches } from '#plan/databases/archive-search.ts';
@@ -119,6 +120,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   prepareDeployments(context);
   planArchives(context);
   endSearches(context);
+  planStackBackups(context);
   planBackups(context);
   planMaintenance(context);
   endBuilds(context);

@@ -1,0 +1,92 @@
+// backup run|verify|list for a whole stack.
+import { changingFilesNote } from '#model/backups/words.ts';
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { age } from '#model/core/duration.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ListedStackBackup } from '#ops/backups/stacks.ts';
+import { slotName } from '#plan/volumes/move-record.ts';
+import { paint, visible } from '#platform/terminal.ts';
+import { showActivities, showActivity } from '#cli/activities/show.ts';
+import type { Context } from '#cli/core/context.ts';
+import { printResult } from '#cli/output/result.ts';
+import { renderTable } from '#cli/output/table.ts';
+
+/** Backs up a stack, waits for the result, and returns the exit code. */
+export async function backUpStack(context: Context, stack: string): Promise<number> {
+  const requested = await context.ops.runStackBackup({ stack });
+  printResult(context, requested, () => undefined);
+  return showActivity(context, { kind: 'stack-backup', name: requested.backup });
+}
+
+/** Verifies each part of a stack's backup, by default of its newest complete one. Returns the exit code. */
+export async function verifyStack(context: Context, stack: string, id: string | undefined): Promise<number> {
+  const backups = await readBackups(context, stack);
+  const backup = backups.find(({ backup_id: found, state }) => state === 'complete' && found === (id ?? found));
+  if (!backup)
+    throw new PhotonError('not_found', `the stack ${stack} has no complete backup${id === undefined ? '' : ` ${id}`}`, {
+      next: advise`To list its backups: ${commandFor('listBackups', { slots: stack })}`,
+    });
+
+  const requests = await Promise.all(
+    backup.parts.map((part) =>
+      context.ops.runBackup({ slots: slotName(part), task: 'verify', snapshot: part.snapshot?.id }),
+    ),
+  );
+  printResult(context, requests, () => undefined);
+  const ids = requests.map(({ request }) => ({ kind: 'backup-request', name: request }) as const);
+  return showActivities(context, ids);
+}
+
+/** Prints the backups of a stack, and then the problems of its services' backups. */
+export async function listOfStack(context: Context, stack: string): Promise<void> {
+  const { colour, err, out } = context.terminal;
+  const backups = await readBackups(context, stack);
+  const slots = (await context.ops.listBackups({})).filter((slot) => slot.stack === stack);
+
+  printResult(context, backups, () => {
+    const head = ['ID', 'TIME', 'STATE', 'PARTS', 'INSTANT', 'SIZE', 'DEPLOYMENT', 'TRIGGER', 'CHECKED'];
+    out(renderTable(head, backups.map(cellsOf), colour));
+    err(changingFilesNote(slots));
+
+    const newest = backups.find(({ state }) => state !== 'running');
+    const problems = slots.flatMap((slot) => slot.problems);
+    if (newest?.problem !== undefined) problems.unshift(`${newest.backup_id} is incomplete: ${newest.problem}`);
+    for (const problem of problems) err(`${paint(visible(problem), 'warn', colour)}\n`);
+
+    const single = new Set(
+      slots.flatMap(({ service, snapshots }) => (snapshots.some(({ run }) => !run) ? service : [])),
+    );
+    for (const service of single)
+      err(`note: ${service} also has backups of its own: ${commandLine('listBackups', { slots: service })}\n`);
+  });
+}
+
+function cellsOf(backup: ListedStackBackup): string[] {
+  return [
+    backup.backup_id,
+    backup.at,
+    backup.state,
+    `${backup.parts.filter(({ snapshot }) => snapshot).length}/${backup.parts.length}`,
+    backup.parts.length > 1 ? `no, within ${age(1000 * Math.max(1, backup.spread_s))}` : '-',
+    bytesText(backup.bytes),
+    String(backup.deployment ?? '-'),
+    backup.trigger,
+    backup.is_checked ? 'yes' : 'no',
+  ];
+}
+
+/** Returns the backups of a stack. Throws `not_found` if there are none. */
+async function readBackups({ ops }: Context, stack: string): Promise<ListedStackBackup[]> {
+  const found = await ops.listStackBackups({ stack });
+  if (found.length > 0) return found;
+
+  const problem = `there are no backups of the whole stack ${stack}`;
+  if ((await ops.listBackupTargets()).length === 0)
+    throw new PhotonError('not_found', `${problem}: the cluster has no backup target`, {
+      next: advise`Add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
+    });
+  throw new PhotonError('not_found', problem, {
+    next: advise`To make one: ${commandFor('runStackBackup', { stack })}. For those of single services: ${commandFor('listBackups')}`,
+  });
+}

@@ -1,0 +1,102 @@
+// Requests and lists the backups of whole stacks.
+import { advise, commandFor } from '#model/core/advice.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { StackBackup } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { commitWrite } from '#ops/store/audited-commit.ts';
+import { readValid, validated } from '#ops/store/change.ts';
+import { idOf } from '#ops/store/kinds.ts';
+import { checkExists, readRecords } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import {
+  hasStackBackups,
+  runOf,
+  spreadOf,
+  stackBackupsOf,
+  type WholeBackup,
+  whyIncomplete,
+} from '#plan/backups/stack-backups.ts';
+
+/** The backup of a stack, with the snapshots of its parts. */
+export interface ListedStackBackup extends Omit<StackBackup, 'parts'> {
+  /** `incomplete`: see `problem`. Its other parts can still be restored one by one. */
+  state: 'running' | 'complete' | 'incomplete';
+  /** The time of its oldest part. */
+  at: string;
+  /** How long after its first part the last one began. */
+  spread_s: number;
+  /** The size of all parts. */
+  bytes: number;
+  /** A verification has restored each part. */
+  is_checked: boolean;
+  parts: WholeBackup['parts'];
+}
+
+/**
+ * Lists the backups of a stack, also of a deleted one, or of all stacks, the newest first. Asks no node.
+ * @role viewer for stacks
+ */
+export async function listStackBackups(
+  context: OpContext,
+  { stack }: { stack?: string | undefined },
+): Promise<ListedStackBackup[]> {
+  await checkExists(context);
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const stacks = stack === undefined ? [...tables.stackBackups.keys()].sort() : [idOf('stack', stack)];
+  return stacks.flatMap((name) => stackBackupsOf(tables, name).map(listed));
+}
+
+function listed(backup: WholeBackup): ListedStackBackup {
+  const { at, isComplete, parts, record } = backup;
+  const fields = {
+    ...record,
+    at,
+    parts,
+    spread_s: spreadOf(backup),
+    bytes: parts.reduce((sum, { snapshot }) => sum + (snapshot?.bytes ?? 0), 0),
+    is_checked: isComplete && parts.every(({ snapshot }) => snapshot?.readable_at !== undefined),
+  };
+  if (record.ended_at === undefined) return { ...fields, state: 'running' };
+  return isComplete
+    ? { ...fields, state: 'complete' }
+    : { ...fields, state: 'incomplete', problem: whyIncomplete(backup) };
+}
+
+/**
+ * Requests a backup of all volumes and databases of a stack now. `backup` is the name of that activity, `STACK/ID`.
+ * Throws `not_found`, and `unsupported` until an upgrade of the cluster is finished.
+ * @role deployer for stacks, changes
+ */
+export async function runStackBackup(context: OpContext, { stack }: { stack: string }): Promise<{ backup: string }> {
+  return { backup: await createStackBackup(context, idOf('stack', stack), 'user') };
+}
+
+/** Requests the backup of a stack, and returns it as `STACK/ID`. Throws as `runStackBackup`. */
+export async function createStackBackup(context: OpContext, stack: string, trigger: 'user' | 'clone'): Promise<string> {
+  const { clock, clusterId, random } = context;
+  if (!(await readRecords(context, 'service')).some((service) => service.stack === stack))
+    throw new PhotonError('not_found', `there is no stack ${stack} with services`, {
+      next: advise`To list the stacks: ${commandFor('listStacks')}`,
+    });
+  if (!hasStackBackups({ meta: await readValid(context, 'cluster', []) }))
+    throw new PhotonError(
+      'unsupported',
+      `could not back up the stack ${stack}: the upgrade of the cluster is not finished`,
+      {
+        next: advise`Finish it, or back up each service: ${commandFor('runBackup', { slots: 'SERVICE' })}`,
+      },
+    );
+  if ((await readRecords(context, 'backup-target')).length === 0)
+    throw new PhotonError('not_found', `could not back up the stack ${stack}: the cluster has no backup target`, {
+      next: advise`Add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
+    });
+
+  const request = { stack, backup_id: random.hex(4), trigger, created_at: timestamp(clock.now()) };
+  const record = validated('stack-backup', request);
+  const key = keyOf(clusterId, 'stack-backup', stack, record.backup_id);
+  await commitWrite(context, { key, value: encodeRecord(record), expect: 0 });
+  return runOf(record);
+}

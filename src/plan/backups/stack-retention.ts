@@ -1,0 +1,57 @@
+// Decides which backups of a stack stay. Pure.
+// Guarantees: only complete backups count, so the newest complete one stays, whatever fails later. A backup that stays
+// keeps all its parts.
+import type { StackBackup } from '#model/core/generated.ts';
+import { isAhead, parseTimestamp } from '#model/core/time.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { trustedNowMs } from '#plan/core/cluster/timers.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import { hasEnded } from '#plan/volumes/move-record.ts';
+import { keptByTime, minRetentionDaysOf } from './retention.ts';
+import { backupSettingsOf } from './settings.ts';
+import { runEntriesOf, runOf, stackBackupsOf, type WholeBackup } from './stack-backups.ts';
+
+/** How many backups from before a deployment stay in any case, and how many records of incomplete ones. */
+const kept = { beforeDeployments: 5, incomplete: 10 };
+
+/**
+ * Returns the backups of a stack whose parts must stay, as `STACK/ID`: those that its `keep` counts, those before its
+ * last updates, and those that run, or that a restore or a clone awaits. Backups after `trustedMs` may be from a wrong
+ * clock: they stay, and displace no other.
+ */
+export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number): Set<string> {
+  const all = stackBackupsOf(tables, stack);
+  const complete = all.filter(({ isComplete }) => isComplete);
+  const namesOf = (backups: readonly WholeBackup[]): string[] => backups.map(({ record }) => runOf(record));
+  // The settings of a deleted or invalid stack are unknown.
+  if (!tables.stacks.has(stack)) return new Set(namesOf(all.filter(({ record }) => record.problem === undefined)));
+
+  const timeOf = ({ at }: WholeBackup): number => parseTimestamp(at) ?? 0;
+  const trusted = complete.filter((backup) => !isAhead(timeOf(backup), trustedMs));
+  const { keep, target } = backupSettingsOf({ stack }, tables);
+  const counted = keptByTime(trusted.map(timeOf), keep, target ? minRetentionDaysOf(target) : 0);
+
+  const restored = [...tables.moves.values()].flatMap(({ record }) =>
+    hasEnded(record) ? [] : (record.restore?.run ?? []),
+  );
+  return new Set([
+    ...namesOf(all.filter(({ record }) => record.ended_at === undefined)),
+    ...namesOf(complete.filter((backup, index) => index === 0 || !trusted.includes(backup))),
+    ...namesOf(trusted.filter((_, index) => counted.has(index))),
+    ...namesOf(complete.filter(({ record }) => record.before !== undefined).slice(0, kept.beforeDeployments)),
+    ...namesOf(complete.filter(isVerified).slice(0, 1)),
+    ...restored,
+  ]);
+}
+
+const isVerified = ({ parts }: WholeBackup): boolean => parts.every(({ snapshot }) => snapshot?.readable_at);
+
+/** Returns the records of a stack's backups that are no longer needed. The last incomplete ones stay, for their reasons. */
+export function droppedRuns({ snapshot }: PlanContext, stack: string): Entry<StackBackup>[] {
+  const { tables } = snapshot;
+  const staying = keptRuns(tables, stack, trustedNowMs(snapshot));
+  const failed = stackBackupsOf(tables, stack).filter(({ isComplete, record }) => !isComplete && record.ended_at);
+  for (const { record } of failed.slice(0, kept.incomplete)) staying.add(runOf(record));
+  return runEntriesOf(tables, stack).filter(({ record }) => !staying.has(runOf(record)));
+}

@@ -1,0 +1,152 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import { stackBackupActivity } from '#plan/activities/backups.ts';
+import { databaseJobOf } from '#plan/databases/records.ts';
+import { newestWhole, partsOf, runOf, wholeBackupOf } from './stack-backups.ts';
+import { serverNamed, shopService, StackCluster } from './testing/stack-cluster.ts';
+
+const hourS = 3600;
+const failsFor = (service: string) => (order: VolumeOrder) =>
+  order.task === 'backup' && order.app?.service === service ? ('failed' as const) : ('done' as const);
+
+test('the schedule saves all slots of a stack in one run, and none alone', () => {
+  const cluster = new StackCluster();
+  cluster.wait(hourS);
+
+  const runs = cluster.backups();
+  assert.deepEqual(
+    runs.map(({ isComplete, parts, record }) => [record.trigger, isComplete, parts.length]),
+    [
+      ['schedule', true, 2],
+      ['schedule', true, 2],
+    ],
+  );
+  for (const service of ['shop-db', 'shop-web'])
+    assert.deepEqual(
+      cluster.snapshotsOf(service).map(({ run }) => run),
+      runs.map(({ record }) => runOf(record)),
+    );
+  assert.match(stackBackupActivity(cluster.tables, cluster.newest().record).message, /not from one instant/);
+});
+
+test('runs of a stack follow each other, and one that waits says so', () => {
+  const cluster = new StackCluster();
+  cluster.ends = () => undefined;
+  cluster.backUp();
+  cluster.backUp();
+  assert.equal(new Set(cluster.orders().map(({ run }) => run)).size, 1);
+  assert.match(stackBackupActivity(cluster.tables, cluster.newest().record).message, /an earlier backup/);
+
+  cluster.ends = () => 'done';
+  cluster.settle();
+  assert.deepEqual(
+    cluster
+      .backups()
+      .map(({ isComplete }) => isComplete)
+      .slice(0, 2),
+    [true, true],
+  );
+});
+
+test('while one part keeps failing, the last complete backup stays whole, and retries end up saving only that part', () => {
+  const cluster = new StackCluster();
+  const complete = runOf(cluster.newest().record);
+  cluster.ends = failsFor('shop-db');
+  cluster.wait(hourS);
+  const { message, state } = stackBackupActivity(cluster.tables, cluster.newest().record);
+  assert.deepEqual([state, message], ['failed', 'incomplete: shop-db/0: the disk is full']);
+
+  for (let hour = 0; hour < 12; hour++) cluster.wait(hourS);
+  assert.equal(runOf(newestWhole(cluster.tables, 'shop')?.record ?? assert.fail()), complete);
+  assert.equal(cluster.snapshotsOf('shop-web').length, 3);
+  assert.ok(cluster.backups().length <= 12);
+
+  cluster.put('stack', { stack: 'shop', backup: { schedule: String(24 * hourS) } }, 'shop');
+  cluster.settle();
+  const newest = cluster.newest().record;
+  cluster.wait(2 * hourS);
+  assert.equal(cluster.newest().record, newest);
+});
+
+test('the retention drops whole runs, and keeps the one before a deployment', () => {
+  const cluster = new StackCluster();
+  cluster.backUp({ trigger: 'deployment', before: 2 });
+  for (let hour = 0; hour < 6; hour++) cluster.wait(hourS);
+
+  assert.deepEqual(
+    cluster.backups().map(({ isComplete, record }) => isComplete && record.trigger),
+    ['schedule', 'schedule', 'schedule', 'deployment'],
+  );
+  assert.equal(cluster.snapshotsOf('shop-db').length, 4);
+});
+
+test('a part on a lost node fails its run, and the other parts keep their schedule', () => {
+  const cluster = new StackCluster([shopService('db')]);
+  cluster.addNode('n1');
+  cluster.put('service', shopService('web', { placement: { constraints: ['node.id==n1'] } }));
+  cluster.settle();
+  assert.equal(cluster.newest().parts.length, 2);
+
+  cluster.die('n1');
+  cluster.wait(600);
+  cluster.wait(hourS);
+  const failed = cluster.newest().record;
+  assert.match(failed.problem ?? '', /^shop-web\/0: the node n1, which has the data, is not alive$/);
+  assert.equal(cluster.snapshotsOf('shop-db')[0]?.run, runOf(failed));
+  cluster.wait(600);
+  assert.equal(cluster.newest().record, failed);
+});
+
+test('a run stops an app only at the times of its own schedule', () => {
+  const cluster = new StackCluster([
+    shopService('db'),
+    shopService('web', { backup: { stop: true, schedule: '7200' } }),
+  ]);
+  const counts = () => ['shop-db', 'shop-web'].map((service) => cluster.snapshotsOf(service)[0]?.run !== undefined);
+  const first = cluster.newest().record;
+  cluster.wait(hourS);
+  assert.deepEqual([cluster.newest().record, counts()], [first, [false, true]]);
+  cluster.wait(hourS);
+  assert.notEqual(cluster.newest().record, first);
+  assert.ok(cluster.newest().isComplete);
+});
+
+test("a run has the stack's databases on another server, and never stops that or saves one that it only names", () => {
+  const server = serverNamed('main');
+  const databases = [{ server: 'main', env: 'DATABASE_URL' }];
+  const cluster = new StackCluster([{ ...server.service, backup: { stop: true } }, shopService('web')]);
+  cluster.put('service', shopService('web', { databases }));
+  assert.deepEqual(
+    partsOf(cluster.tables, 'shop').map(({ service }) => service),
+    ['shop-web'],
+  );
+
+  cluster.put('service', databaseJobOf(server, { server: 'main', stack: 'shop', name: 'web' }));
+  const steps: unknown[] = [];
+  cluster.ends = ({ step }) => {
+    steps.push(step);
+    return 'done';
+  };
+  cluster.backUp();
+  const { isComplete, parts, record } = cluster.newest();
+  assert.deepEqual([isComplete, parts[0]?.service, parts[0]?.databases], [true, 'main', ['web']]);
+  assert.deepEqual([...new Set(steps)], [undefined]);
+
+  const visible = new Map([...cluster.tables.backups].filter(([service]) => service !== 'main'));
+  assert.ok(wholeBackupOf({ backups: visible }, record).isComplete);
+});
+
+test('a damaged part, or one that only a node has reported, makes its backup incomplete', () => {
+  for (const flaw of [{ failed_at: '2026-12-01T00:00:00Z' }, { found_at: '2026-12-01T00:00:00Z' }]) {
+    const cluster = new StackCluster();
+    const record = cluster.tables.backups.get('shop-db')?.get('0')?.record ?? assert.fail();
+    cluster.put(
+      'backup',
+      { ...record, snapshots: record.snapshots.map((snapshot) => ({ ...snapshot, ...flaw })) },
+      'shop-db',
+      '0',
+    );
+    assert.equal(newestWhole(cluster.tables, 'shop'), undefined);
+  }
+});

@@ -1,0 +1,146 @@
+// Starts and ends the runs that back up whole stacks (ADR 67). The scheduler of each slot saves its part. Pure.
+// Guarantees: a stack has one run at a time, in the order of their requests. A run ends only when none of its parts
+// runs, and has a problem unless each part is saved.
+import type { StackBackup } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { timestamp } from '#model/core/time.ts';
+import { isRolledOut } from '#model/stacks/deployments.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import { concerns, slotName } from '#plan/volumes/move-record.ts';
+import { obstacleOfPart, requestPatienceMs } from './schedule.ts';
+import { type Part, partsOf, runEntriesOf, stateOfPart, wholeBackupOf } from './stack-backups.ts';
+import { droppedRuns } from './stack-retention.ts';
+
+/** The limit of the schema. */
+const maxParts = 1000;
+/** A transaction has a limited number of writes. The next run deletes the rest. */
+const maxDropped = 32;
+
+/** Advances the oldest open run of each stack. Must run before `planBackups`. */
+export function planStackBackups(context: PlanContext): void {
+  const { tables } = context.snapshot;
+  for (const stack of [...tables.stackBackups.keys()].sort()) {
+    const entry = runEntriesOf(tables, stack).find(({ record }) => record.ended_at === undefined);
+    if (!entry) continue;
+    if (entry.record.started_at === undefined) start(context, entry);
+    else advance(context, entry);
+  }
+}
+
+/** Records the parts of a run, and deletes the records of the runs that the retention no longer keeps. */
+function start(context: PlanContext, entry: Entry<StackBackup>): void {
+  const { nowMs, tables } = context.snapshot;
+  const { stack } = entry.record;
+  const now = timestamp(nowMs);
+  const parts = partsOf(tables, stack);
+  const problem = whyNotStarted(context, stack, parts);
+
+  const started = { ...entry.record, started_at: now };
+  const record: StackBackup =
+    problem === undefined
+      ? { ...started, ...runningDeploymentOf(tables, stack), parts }
+      : { ...started, ended_at: now, problem };
+  const dropped = droppedRuns(context, stack).slice(0, maxDropped);
+  planAction(context, 'backup_request', entry.key, problem ?? 'it starts', [
+    replace(entry, record),
+    ...dropped.map(remove),
+  ]);
+}
+
+function whyNotStarted({ invalid, snapshot }: PlanContext, stack: string, parts: readonly Part[]): string | undefined {
+  // Its data would be missing without a word.
+  const unknown = invalid.services
+    .keys()
+    .find((name) => name.startsWith(`${stack}-`) && snapshot.tables.volumes.has(name));
+  if (unknown !== undefined) return `the record of the service ${unknown} is invalid`;
+  if (parts.length > maxParts) return `it has more than ${maxParts} slots with data`;
+  return parts.length === 0 ? 'it has no data in a volume that is backed up' : undefined;
+}
+
+/** Returns the newest deployment of a stack whose services are written, as fields of a run. */
+export function runningDeploymentOf(
+  { deploymentStatuses, deployments, stacks }: ClusterTables,
+  stack: string,
+): Pick<StackBackup, 'deployment' | 'deployment_uid'> {
+  let number = stacks.get(stack)?.record.deployment;
+  while (number !== undefined) {
+    const deployment = deployments.get(stack)?.get(String(number))?.record;
+    if (!deployment) break;
+    const status = deploymentStatuses.get(stack)?.get(String(number))?.record;
+    if (isRolledOut({ ...deployment, ...(status?.uid === deployment.uid && { status }) }))
+      return { deployment: number, deployment_uid: deployment.uid };
+
+    const previous = deployment.previous?.deployment;
+    number = previous !== undefined && previous < number ? previous : undefined;
+  }
+  return {};
+}
+
+/** Records the parts of a run that have failed, and ends it once all have ended. */
+function advance(context: PlanContext, entry: Entry<StackBackup>): void {
+  const { nowMs, tables } = context.snapshot;
+  const run = entry.record;
+  const interruption = whyInterrupted(tables, run);
+  const parts = (run.parts ?? []).map((part) => {
+    const problem = problemOfPart(context, run, part, interruption);
+    return problem === undefined ? withSaved(tables, run, part) : { ...part, problem: problem.slice(0, 1000) };
+  });
+
+  // A deployment that rolls out meanwhile may migrate the data before its part is saved.
+  const record: StackBackup = { ...run, ...runningDeploymentOf(tables, run.stack), parts };
+  const isOpen = parts
+    .map((part) => stateOfPart(tables, run, part))
+    .some((state) => state === 'waits' || state === 'runs');
+  if (!isOpen) {
+    const failures = parts.flatMap((part) => (part.problem === undefined ? [] : `${slotName(part)}: ${part.problem}`));
+    const problem = interruption ?? failures.join('; ').slice(0, 1000);
+    record.ended_at = timestamp(nowMs);
+    if (problem !== '') record.problem = problem;
+  }
+
+  const reason = isOpen ? 'a part has ended, or the deployment has changed' : (record.problem ?? 'all parts are saved');
+  if (!sameJson(record, run)) planAction(context, 'backup_request', entry.key, reason, [replace(entry, record)]);
+}
+
+/** Returns the part of a server with its backup, once that is saved. */
+function withSaved(tables: ClusterTables, run: StackBackup, part: Part): Part {
+  if (!part.databases || stateOfPart(tables, run, part) !== 'saved') return part;
+  const snapshot = wholeBackupOf(tables, { ...run, parts: [part] }).parts[0]?.snapshot;
+  return snapshot ? { ...part, saved: { id: snapshot.id, target: snapshot.target, at: snapshot.at } } : part;
+}
+
+/** Returns why a part has failed, or will not start. It waits ten minutes for a temporary obstacle. */
+function problemOfPart(
+  context: PlanContext,
+  run: StackBackup,
+  part: Part,
+  interruption: string | undefined,
+): string | undefined {
+  const state = stateOfPart(context.snapshot.tables, run, part);
+  if (typeof state !== 'string') return state.problem;
+  if (state !== 'waits') return undefined;
+  if (interruption !== undefined) return interruption;
+
+  const obstacle = obstacleOfPart(context, run, part);
+  const waitedMs = context.snapshot.nowMs - (timeoutStartMs(context, run.started_at) ?? 0);
+  return obstacle?.isPassing && waitedMs < requestPatienceMs ? undefined : obstacle?.problem;
+}
+
+/** Returns why the parts of a run do not belong together: a restore has replaced data since it started. */
+function whyInterrupted(
+  { meta, moves }: ClusterTables,
+  { parts = [], started_at: startedAt = '' }: StackBackup,
+): string | undefined {
+  if (startedAt < (meta?.record.restore?.restored_at ?? '')) return 'the cluster was restored meanwhile';
+
+  const restores = [...moves.values()].filter(
+    ({ record: { restore, switched_at: switchedAt = '' } }) =>
+      restore && restore.as === undefined && switchedAt > startedAt,
+  );
+  const restored = parts.find((part) => restores.some(({ record }) => concerns(record, part)));
+  return restored && `${slotName(restored)} was restored meanwhile`;
+}

@@ -90,6 +90,9 @@ export async function directoriesAmong(volumes: readonly OrderVolume[]): Promise
 
 const orderTag = ({ order }: OrderRun): string => `order=${order.order_id}`;
 
+const orderTagsOf = (run: OrderRun): string[] =>
+  run.order.run === undefined ? [orderTag(run)] : [orderTag(run), tags.run(run.order.run)];
+
 /** Runs `work` between the app's hooks `before` and `after`. The hook `after` also runs after a failure. */
 async function betweenHooks(at: Attempt, work: () => Promise<number>): Promise<number> {
   const { after, before } = at.session.app.backup ?? {};
@@ -154,7 +157,7 @@ async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unne
 async function saveContent(at: Attempt): Promise<number> {
   const { run, session, usersOf } = at;
   const { content, step, volumes } = run.order;
-  const orderTags = { tags: [orderTag(run)] };
+  const orderTags = { tags: orderTagsOf(run) };
   if (content !== 'dump') {
     // Without `dump: []`, the slot has no instance. Another service may share its volumes.
     const isStopped =

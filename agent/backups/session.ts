@@ -63,6 +63,7 @@ export const dumpPath = '/dump';
 export const sqliteFilePrefix = 'sqlite-file=';
 
 const lacksPrefix = 'lacks=';
+const runPrefix = 'run=';
 
 export const tags = {
   unfinished: unfinishedTag,
@@ -80,6 +81,8 @@ export const tags = {
   load: 'load',
   /** Its dump lacks databases, whose names have this digest. */
   lacks: (digest: string): string => lacksPrefix + digest.slice(0, 16),
+  /** It is a part of this backup of a stack. */
+  run: (run: string): string => runPrefix + run,
   /** The load needs a new server of this kind. */
   database: (kind: DatabaseKind): string => `database=${kind}`,
 } as const;
@@ -88,11 +91,13 @@ export const tags = {
 export function toSaved({ atMs, id, tags: snapshotTags }: Snapshot): SavedSnapshot {
   const fileContent = [tags.stopped, tags.sqlite].find((tag) => snapshotTags.includes(tag)) ?? 'files';
   const lacks = snapshotTags.find((tag) => /^lacks=[0-9a-f]{16}$/.test(tag))?.slice(lacksPrefix.length);
+  const run = snapshotTags.find((tag) => /^run=[a-z0-9-]{1,63}\/[a-z0-9-]{1,63}$/.test(tag))?.slice(runPrefix.length);
   return {
     id,
     at: timestamp(atMs),
     content: snapshotTags.includes(tags.load) ? 'dump' : fileContent,
     ...(lacks && { lacks }),
+    ...(run && { run }),
   };
 }
 

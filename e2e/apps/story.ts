@@ -16,8 +16,8 @@ interface Story extends Stage {
   visitor: Visitor;
   /** The notes that the app has now. */
   notes: string[];
-  /** The last backup: its notes, and its id for each service. */
-  backup?: { notes: string[]; ids: Map<string, string> };
+  /** The last backup: its notes, and its id. */
+  backup?: { notes: string[]; id: string };
 }
 
 interface Step {
@@ -179,11 +179,9 @@ async function backUp(story: Story): Promise<void> {
   await story.server.must('mkdir /srv/backups');
   await story.ctl('backup', 'target', 'add', 'local', '/srv/backups');
 
-  const ids = new Map<string, string>();
-  for (const service of servicesWithData(story)) {
-    ids.set(service, extract(await story.ctl('backup', 'run', service), /\bsaved ([0-9a-f]{8})\b/));
-  }
-  story.backup = { notes: story.notes, ids };
+  const output = await story.ctl('backup', 'run', story.app.name);
+  for (const service of servicesWithData(story)) assert.match(output, new RegExp(`saved \\w+ with .*${service}/0`));
+  story.backup = { notes: story.notes, id: extract(output, /\bsaved ([0-9a-f]{8})\b/) };
 }
 
 async function destroy(story: Story): Promise<void> {
@@ -212,7 +210,7 @@ async function restore(story: Story): Promise<void> {
   const stopped = Object.keys(compose.services).map((service) => [service, { deploy: { replicas: 0 } }]);
   await server.write(`${projectDir}/stopped.yaml`, stringify({ services: Object.fromEntries(stopped) }));
   await deployStack(story, '-f', 'compose.yaml', '-f', 'stopped.yaml');
-  for (const [service, id] of backup.ids) await story.ctl('backup', 'restore', service, id, '--yes');
+  await story.ctl('backup', 'restore', story.app.name, backup.id, '--yes');
   await deployStack(story, '-f', 'compose.yaml');
 
   await assertIntact(story);

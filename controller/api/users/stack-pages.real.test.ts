@@ -13,9 +13,10 @@ import { ClusterAgents } from '#api/cluster-agents.ts';
 import { checkAccessible } from '#testing/browser.ts';
 import { startDashboard } from '#testing/dashboard.ts';
 import { act, fillIn, submit } from '#testing/forms.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
-import { keyOf } from '#model/core/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { builderRole } from '#model/stacks/git.ts';
 import { MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { opContext } from '#ops/testing/context.ts';
@@ -462,4 +463,49 @@ test('each step of the setup leads to where it is done, and a search finds an ap
   const cards = page.getByRole('region', { name: 'Apps' }).getByRole('listitem');
   await cards.nth(1).waitFor({ state: 'detached' });
   assert.equal(await cards.getAttribute('aria-label'), 'wiki');
+});
+
+test('one button backs up a whole app, and one restores it', async () => {
+  const at = '2026-12-01T00:00:00Z';
+  const run = { image: 'wiki:1', volumes: [{ source: 'wiki_data', target: '/data' }] };
+  const slot = { service: 'wiki-web', slot: '0', node_id: 'n1', sources: ['wiki_data'], created_at: at };
+  const storage = { type: 'directory', location: '/far' };
+  await api.put(keyOf('demo', 'backup-target', 'far'), { name: 'far', storage, created_at: at });
+  await api.put(keyOf('demo', 'service', 'wiki-web'), {
+    name: 'wiki-web',
+    stack: 'wiki',
+    protocol: 'tcp',
+    ports: {},
+    run,
+  });
+  await api.put(keyOf('demo', 'volume', 'wiki-web', '0'), slot);
+  const newRecord = async (kind: 'move' | 'stack-backup') => {
+    const { key, value } = await waitFor(
+      `the ${kind}`,
+      async () => (await api.store.list(prefixOf('demo', kind))).kvs[0],
+    );
+    return { key, record: JSON.parse(value) };
+  };
+
+  await visit('/stacks/wiki/data');
+  await act(page, 'Back up the app');
+  const { key, record } = await newRecord('stack-backup');
+  const snapshots = [{ id: '4bba301e', target: 'far', at, run: `wiki/${record.backup_id}` }];
+  await api.put(keyOf('demo', 'backup', 'wiki-web', '0'), {
+    ...slot,
+    stack: 'wiki',
+    repository: 'demo/wiki/wiki-web/0',
+    snapshots,
+  });
+  await api.put(key, { ...record, ended_at: at, parts: [{ service: 'wiki-web', slot: 0, sources: slot.sources }] });
+
+  await fillIn(page, 'Restore the app', {});
+  await dialog().getByRole('button', { name: 'Restore the app' }).click();
+  const move = await newRecord('move');
+  assert.equal(move.record.restore.parts[0].snapshot, '4bba301e');
+  await api.put(move.key, { ...move.record, phase: 'failed', problem: 'the disk is full' });
+  await dialog().getByText('The restore has not succeeded').waitFor();
+  await dialog()
+    .getByText(/the disk is full/)
+    .waitFor();
 });

@@ -187,6 +187,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   readLogs,
   runOnce,
   restoreRevision: () => ({ interrupted: () => ({ outcome: 'interrupted' }) }),
+  restoreStack: () => ({ interrupted: () => ({ outcome: 'interrupted' }) }),
   watchUsage: endless,
   listUsage: () => ({ interrupted: () => [] }),
   leaveNode: wait,

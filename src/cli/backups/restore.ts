@@ -1,4 +1,4 @@
-// backup restore: restores the data of a service, and with it a previous revision.
+// backup restore: restores the data of a service or a stack, and with it a previous revision or deployment.
 import type { Command } from '@commander-js/extra-typings';
 import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -7,19 +7,21 @@ import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { trustFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
+import { needsStack } from '#cli/core/service-or-stack.ts';
 import { readingAdvice } from '#cli/output/backups.ts';
 import { allowFlag, type GrantFlags, withConfirmation, withConsent } from '#cli/output/host-access.ts';
 import { printPreviousData } from '#cli/output/previous-data.ts';
 import { printResult, printsData, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { showActivity } from '#cli/activities/show.ts';
+import { restoreWhole, stackToRestore } from './stack.ts';
 
 const forRows = `For rows of a database: ${commandLine('explainTopic', { topic: 'restore-rows' })}\n`;
 
 /** Adds `restore`, which restores a backup and follows the restore. */
 export function addRestoreCommand(group: Command): void {
   group
-    .command('restore <service> [id]')
+    .command('restore <service|stack> [id]')
     .option('--at <time>', 'take the newest backup up to this time, or up to this long ago, such as 2h')
     .option('--to <node>', 'restore on this node (default: the one with the data; if it is lost, another one)')
     .option('--as <volume>', 'restore into this new volume, and stop nothing')
@@ -27,6 +29,7 @@ export function addRestoreCommand(group: Command): void {
     .option('--skip-damaged', 'restore the undamaged files of a damaged backup')
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
     .option('--to-revision <revision>', 'also roll back to this revision, once the data is restored')
+    .option('--with-deployment', 'for a stack: also roll back to the deployment that ran at the backup')
     .addOption(trustFlag())
     .addOption(allowFlag())
     .addOption(yesFlag())
@@ -36,9 +39,17 @@ export function addRestoreCommand(group: Command): void {
         context,
         slots,
         snapshot,
-        { as, at, detach, machineIsOff, skipDamaged, target, to, toRevision, trust, yes, ...flags },
+        { as, at, detach, machineIsOff, skipDamaged, target, to, toRevision, trust, withDeployment, yes, ...flags },
       ) => {
         const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
+        const needsService = detach || [as, skipDamaged, target, to, toRevision, trust?.[0]].some(Boolean);
+        const stack = await stackToRestore(context, slots, snapshot, needsService);
+        if (stack !== undefined) {
+          const choice = { stack, backup: snapshot, at: time, withDeployment, isMachineOff: machineIsOff };
+          return restoreWhole(context, choice, yes, flags);
+        }
+        if (withDeployment) throw needsStack('--with-deployment', slots);
+
         const input = { slots, at: time, target, to, isMachineOff: machineIsOff, skipDamaged, trust };
         if (toRevision !== undefined) {
           if (detach || (snapshot ?? as) !== undefined)

@@ -1,15 +1,20 @@
-// backup run|verify|list for a whole stack.
+// backup run|verify|list|restore for a whole stack.
 import { changingFilesNote } from '#model/backups/words.ts';
 import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { age } from '#model/core/duration.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { ListedStackBackup } from '#ops/backups/stacks.ts';
+import type { StackRestoreInput } from '#ops/moves/restore-stack.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { showActivities, showActivity } from '#cli/activities/show.ts';
 import type { Context } from '#cli/core/context.ts';
-import { printResult } from '#cli/output/result.ts';
+import { findStackFirst } from '#cli/core/service-or-stack.ts';
+import { type GrantFlags, withConfirmation, withConsent } from '#cli/output/host-access.ts';
+import { printPreviousData } from '#cli/output/previous-data.ts';
+import { showWait } from '#cli/output/wait.ts';
+import { printResult, progressContext } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 
 /** Backs up a stack, waits for the result, and returns the exit code. */
@@ -89,4 +94,62 @@ async function readBackups({ ops }: Context, stack: string): Promise<ListedStack
   throw new PhotonError('not_found', problem, {
     next: advise`To make one: ${commandFor('runStackBackup', { stack })}. For those of single services: ${commandFor('listBackups')}`,
   });
+}
+
+/**
+ * Returns the stack that `backup restore NAME` means; undefined for a service. If the stack has a service of its own
+ * name, the id of that service's backup or an option for services chooses the service. Throws `invalid_argument`.
+ */
+export async function stackToRestore(
+  context: Context,
+  name: string,
+  id: string | undefined,
+  needsService: boolean,
+): Promise<string | undefined> {
+  const stack = await findStackFirst(context, name, 'change');
+  if (stack === undefined || (id === undefined && !needsService)) return stack;
+
+  const slots = (await context.ops.listBackups({})).filter((slot) => slot.stack === stack);
+  const owner = slots.find(({ snapshots }) => snapshots.some((snapshot) => id?.startsWith(snapshot.id)));
+  if (!owner && !needsService) return stack;
+
+  const { service } = await context.ops.resolveName({ name: stack });
+  if (name === stack && service === `${stack}-${stack}` && service === (owner?.service ?? service)) return undefined;
+  throw new PhotonError(
+    'invalid_argument',
+    `${owner ? `the backup ${id}` : 'this option'} is for a single service, and ${stack} is a stack`,
+    {
+      expected: `a service, such as ${(owner ?? slots[0])?.service ?? `${stack}-NAME`}`,
+    },
+  );
+}
+
+/** Restores a stack after a confirmation, waits until it runs, and returns the exit code. */
+export async function restoreWhole(
+  context: Context,
+  input: StackRestoreInput,
+  yes: boolean,
+  flags: GrantFlags,
+): Promise<number> {
+  const { ops } = context;
+  const { terminal } = progressContext(context);
+  const code = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
+    withConfirmation(context.terminal, yes, (confirm) =>
+      showWait(context, ops.restoreStack({ ...input, ...consent, confirm }), 0),
+    ),
+  );
+  if (code !== exitCodes.done) {
+    if (input.withDeployment)
+      terminal.err(
+        'if its data is replaced already, the stack stays stopped until it has rolled back. The same command continues\n',
+      );
+    return code;
+  }
+
+  terminal.out(`stack/${input.stack} is restored\n`);
+  for (const service of new Set(
+    (await ops.listBackups({})).flatMap(({ service, stack }) => (stack === input.stack ? service : [])),
+  ))
+    await printPreviousData(context, service);
+  return code;
 }

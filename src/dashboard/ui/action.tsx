@@ -168,6 +168,7 @@ const granting = new Set<OperationName>([
   'pullStack',
   'redeployStack',
   'restoreRevision',
+  'restoreStack',
   'putRecord',
   'writeEdit',
   'setSecret',

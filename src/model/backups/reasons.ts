@@ -172,6 +172,14 @@ export const backupReasons = {
         : advise`run the restore command again; or, once all slots are restored: ${commandFor('undoRollout', { service, toRevision: revision })}`,
     'notice',
   ),
+  held_for_deployment: row(
+    { stack: 'text' },
+    ({ stack }) =>
+      `it does not run on the restored data until ${stack} has rolled back to the deployment of the backup`,
+    (_, { stack }) =>
+      advise`if the restore command has ended, run it again: ${commandFor('restoreStack', { stack, withDeployment: true })}. Any other deployment also starts the stack`,
+    'notice',
+  ),
   data_not_restored: row(
     { volume: 'text' },
     ({ volume }) => `the data of ${volume} was lost with its machine, and is not restored yet`,

@@ -147,6 +147,7 @@ export const operationCommands = {
   removeBackupTarget: ['backup target delete', { name: arg, force }],
   restoreBackup: ['backup restore', { slots: arg, snapshot: optionalArg, skipDamaged: toggle('--skip-damaged'), as: option('--as'), isMachineOff: toggle('--machine-is-off') }],
   restoreRevision: ['backup restore', { slots: arg, at: option('--at'), toRevision: requiredOption('--to-revision') }],
+  restoreStack: ['backup restore', { stack: arg, backup: optionalArg, withDeployment: toggle('--with-deployment'), isMachineOff: toggle('--machine-is-off') }],
   runBackup: ['backup run', { slots: arg }],
   runStackBackup: ['backup run', { stack: arg }],
   testBackupTarget: ['backup target test', { name: arg }],

@@ -4819,9 +4819,8 @@ export interface Move {
    */
   restore?: {
     /**
-     * The backups: that of the slot, then those of slots that run with it.
+     * The backups: that of the slot, then those of slots that run with it. Empty with `databases`.
      *
-     * @minItems 1
      * @maxItems 32
      *
      * Items: The backup of one slot.
@@ -4852,6 +4851,10 @@ export interface Move {
        * Names snapshots that no controller has recorded: the restored one, or newer ones.
        */
       warning?: string;
+      /**
+       * The revision that gets the data, if the stack returns to an earlier deployment.
+       */
+      revision?: RevisionId;
     }[];
     /**
      * Later backups are ignored.
@@ -4923,6 +4926,37 @@ export interface Move {
      * The deployment that must not start on the restored data.
      */
     held_deployment?: number;
+    /**
+     * The stack's databases on servers that stay as they are. The controller replaces them in turn while the stack is stopped, before any volume.
+     *
+     * @maxItems 200
+     *
+     * Items: One database.
+     */
+    databases?: {
+      server: DnsLabel;
+      /**
+       * The name by which its apps attach it.
+       */
+      name: string;
+      snapshot: SnapshotId;
+      /**
+       * When that backup was made.
+       */
+      at: Timestamp;
+      /**
+       * Of its DatabaseChange, once that is written.
+       */
+      request_id?: DnsLabel;
+      /**
+       * Once it is replaced: the new name of the previous database.
+       */
+      kept_as?: string;
+      /**
+       * Why it was not replaced.
+       */
+      problem?: string;
+    }[];
   };
 }
 /**

@@ -11,6 +11,7 @@ import { completeName } from '#ops/store/short-names.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { rebootId } from '#plan/activities/reboot.ts';
 import { movesNamed } from '#plan/moves/named.ts';
+import { isPastReturn } from '#plan/moves/together.ts';
 import { isBeforeSwitch, slotName } from '#plan/volumes/move-record.ts';
 import { isOpen } from '#plan/volumes/rebalance-step.ts';
 import { whyNotCancelled } from './access.ts';
@@ -75,6 +76,10 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
     throw new PhotonError('invalid_argument', `several moves of ${name} are under way`, { expected: 'SERVICE/SLOT' });
   const move = moves.find(isBeforeSwitch) ?? moves.at(-1);
   if (!move) throw new PhotonError('not_found', `there is no move of ${name}`);
+  if (isBeforeSwitch(move) && isPastReturn(tables, move))
+    throw new PhotonError('unsupported', "can't cancel the restore: it has begun to replace the data of its stack", {
+      next: 'Wait for its end. The previous data is kept',
+    });
 
   return changeRecord(context, 'move', [move.service, move.move_id], (record) => {
     // A move that only copies a volume ends without a switch, and is then left unchanged.

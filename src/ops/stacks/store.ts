@@ -155,7 +155,9 @@ async function writesOf(context: OpContext, deployment: Deployment, { history }:
   // Its services get their own entries in the audit log.
   const act = changeOf(context, { ...write, value: JSON.stringify({ number, origin, changed }) }, undefined);
 
-  const expired = expiredDeployments(deployment, history).map((expiredOne) => String(expiredOne.number));
+  const backups = await readRecords(context, 'stack-backup', [stack]);
+  const backedUp = new Set(backups.map(({ deployment_uid: uid }) => uid));
+  const expired = expiredDeployments(deployment, history, backedUp).map((expiredOne) => String(expiredOne.number));
   const stored = expired.length === 0 ? [] : await listKind(context, 'deployment', [stack]);
   const deletions = stored
     .filter((found) => expired.includes(keyIdsOf(found)[1] ?? ''))

@@ -100,7 +100,12 @@ function stackBackupStatus(tables: ClusterTables, record: StackBackup): Activity
   if (record.ended_at !== undefined) return resultOf(tables, wholeBackupOf(tables, record));
   if (!record.parts) {
     const isBehind = recordsIn(tables.stackBackups.get(record.stack)).some(({ ended_at: at, parts }) => parts && !at);
-    return { state: 'queued', message: isBehind ? 'waiting for an earlier backup of the stack' : waitingForController };
+    return {
+      state: 'queued',
+      message: isBehind
+        ? 'waiting for an earlier backup of the stack'
+        : `${waitingForController}, or for another backup of its database server`,
+    };
   }
 
   const open = record.parts.flatMap((part) => {

@@ -36,13 +36,15 @@ export function moveActivity(tables: ClusterTables, move: Move): Activity {
 
 function describeMove(move: Move): string {
   if (move.copy_as !== undefined) return `copy of ${slotName(move)} as ${move.copy_as} on ${move.to}`;
+  if (move.restore?.databases) return `restore of the databases of ${move.service}`;
   if (move.restore) return `restore of ${slotName(move)} on ${move.to}`;
   return `move of ${slotName(move)} to ${move.to}`;
 }
 
 /** Returns the status of a move as an activity. A restore that lacks data counts as failed. */
 function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
-  const { details, message, reason } = explainMove(tables, move);
+  const { details, message: general, reason } = explainMove(tables, move);
+  const message = describeDatabases(move) ?? general;
   if (!hasEnded(move)) {
     const state = openState({ hasBegun: move.phase !== undefined, isCancelled: move.desired === 'cancelled' });
     return { state, message, share: copiedShare([viewMove(tables, move)]) };
@@ -54,6 +56,19 @@ function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
 
   const state = move.phase === 'cancelled' ? 'cancelled' : 'failed';
   return { state, message, ...adviceFields(adviceOn(reason, {}, details)) };
+}
+
+/** Describes the progress of a move that replaces databases; undefined for any other move, and after a failure. */
+function describeDatabases({ problem, restore }: Move): string | undefined {
+  if (problem !== undefined) return undefined;
+  const texts = restore?.databases?.map(({ at, kept_as: keptAs, name, request_id: id, server }) => {
+    if (keptAs !== undefined)
+      return `the database ${name} is restored from ${at}, and ${server} keeps the previous one as ${keptAs}`;
+    return id === undefined
+      ? `the database ${name} waits until the stack has stopped`
+      : `${server} loads the database ${name}`;
+  });
+  return texts?.join('; ');
 }
 
 /** Returns how much of the data of these moves is copied, from 0 to 1. */

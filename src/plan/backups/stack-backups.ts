@@ -1,6 +1,6 @@
 // The backups of whole stacks: which slots are their parts, and which backups those have (ADR 67). Pure.
 // Guarantees: a backup is complete only if a controller has recorded an undamaged snapshot of each part in that run.
-import type { Service, StackBackup } from '#model/core/generated.ts';
+import type { Backup, Service, StackBackup } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { requestedDatabasesOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';
@@ -96,9 +96,8 @@ export function wholeBackupOf({ backups }: Pick<ClusterTables, 'backups'>, recor
     const slot = backups.get(part.service)?.get(String(part.slot))?.record;
     if (!slot) return part.saved ? { ...part, snapshot: part.saved } : part;
 
-    const snapshot = slot.snapshots.find((candidate) => candidate.run === run && candidate.found_at === undefined);
-    const isUsable = snapshot && (snapshot.lacks ?? snapshot.failed_at) === undefined && !isDamaged(slot, snapshot);
-    return isUsable ? { ...part, snapshot } : part;
+    const snapshot = slot.snapshots.find((candidate) => candidate.run === run && isUsable(slot, candidate));
+    return snapshot ? { ...part, snapshot } : part;
   });
 
   const [oldestAt] = parts.flatMap(({ snapshot }) => snapshot?.at ?? []).sort();
@@ -120,11 +119,19 @@ export function stackBackupsOf(tables: Pick<ClusterTables, 'backups' | 'stackBac
 
 /** Returns the newest complete backup of a stack; with `at`, of those that have no later part. */
 export function newestWhole(tables: ClusterTables, stack: string, at?: string): WholeBackup | undefined {
-  // Users see times in whole seconds.
-  const limitMs = at === undefined ? Infinity : (parseTimestamp(at) ?? 0) + 1000;
   return stackBackupsOf(tables, stack).find(
-    (backup) => backup.isComplete && timesOf(backup).every((timeMs) => timeMs < limitMs),
+    ({ isComplete, parts }) => isComplete && parts.every(({ snapshot }) => snapshot && isUpTo(snapshot, at)),
   );
+}
+
+/** Checks whether a controller has recorded a snapshot, and nothing has found it incomplete or damaged. */
+function isUsable(slot: Backup, snapshot: Snapshot): boolean {
+  return (snapshot.found_at ?? snapshot.lacks ?? snapshot.failed_at) === undefined && !isDamaged(slot, snapshot);
+}
+
+/** Users see times in whole seconds. */
+function isUpTo(snapshot: Snapshot, limit: string | undefined): boolean {
+  return limit === undefined || (parseTimestamp(snapshot.at) ?? 0) < (parseTimestamp(limit) ?? 0) + 1000;
 }
 
 function timesOf({ parts }: Pick<WholeBackup, 'parts'>): number[] {
@@ -178,4 +185,17 @@ export function spreadOf(backup: Pick<WholeBackup, 'parts'>): number {
 export function whyIncomplete({ parts, record }: WholeBackup): string {
   const lost = parts.filter(({ snapshot }) => !snapshot).map(slotName);
   return record.problem ?? `its part ${lost.join(', ')} is deleted, damaged or has failed its verification`;
+}
+
+/**
+ * Returns the newest usable backup of each slot of a stack, up to `at`, for a stack without a complete backup. They may
+ * be far apart.
+ */
+export function newestParts(tables: ClusterTables, stack: string, at?: string): WholeBackup['parts'] {
+  return partsOf(tables, stack).map((part) => {
+    const slot = tables.backups.get(part.service)?.get(String(part.slot))?.record;
+    const isOwn = slot?.stack === tables.services.get(part.service)?.record.stack;
+    const snapshot = slot?.snapshots.find((candidate) => isOwn && isUsable(slot, candidate) && isUpTo(candidate, at));
+    return snapshot ? { ...part, snapshot } : part;
+  });
 }

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import { stackBackupActivity } from '#plan/activities/backups.ts';
 import { databaseJobOf } from '#plan/databases/records.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { newestWhole, partsOf, runOf, wholeBackupOf } from './stack-backups.ts';
 import { serverNamed, shopService, StackCluster } from './testing/stack-cluster.ts';
 
@@ -149,4 +150,26 @@ test('a damaged part, or one that only a node has reported, makes its backup inc
     );
     assert.equal(newestWhole(cluster.tables, 'shop'), undefined);
   }
+});
+
+test('a run does not start while another stack saves their server, so that its parts stay close', () => {
+  const server = serverNamed('main');
+  const databases = [{ server: 'main', env: 'URL' }];
+  const blog = serviceOf('blog-web', { stack: 'blog', databases });
+  const cluster = new StackCluster([server.service, shopService('web', { databases }), blog]);
+  for (const stack of ['shop', 'blog'])
+    cluster.put('service', databaseJobOf(server, { server: 'main', stack, name: 'web' }));
+
+  cluster.ends = () => undefined;
+  const request = { stack: 'blog', backup_id: 'aaaaaaaa', trigger: 'user', created_at: cluster.newest().at } as const;
+  cluster.put('stack-backup', request, 'blog', request.backup_id);
+  cluster.backUp();
+  assert.deepEqual(
+    cluster.orders().map(({ run }) => run),
+    ['blog/aaaaaaaa'],
+  );
+
+  cluster.ends = () => 'done';
+  cluster.settle();
+  assert.ok(cluster.newest().isComplete);
 });

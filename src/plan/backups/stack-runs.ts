@@ -7,7 +7,7 @@ import { timestamp } from '#model/core/time.ts';
 import { isRolledOut } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
-import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { concerns, slotName } from '#plan/volumes/move-record.ts';
@@ -23,9 +23,10 @@ const maxDropped = 32;
 /** Advances the oldest open run of each stack. Must run before `planBackups`. */
 export function planStackBackups(context: PlanContext): void {
   const { tables } = context.snapshot;
-  for (const stack of [...tables.stackBackups.keys()].sort()) {
-    const entry = runEntriesOf(tables, stack).find(({ record }) => record.ended_at === undefined);
-    if (!entry) continue;
+  const open = [...tables.stackBackups.keys()]
+    .sort()
+    .flatMap((stack) => runEntriesOf(tables, stack).find(({ record }) => record.ended_at === undefined) ?? []);
+  for (const entry of open.sort((a, b) => a.createRevision - b.createRevision)) {
     if (entry.record.started_at === undefined) start(context, entry);
     else advance(context, entry);
   }
@@ -37,6 +38,7 @@ function start(context: PlanContext, entry: Entry<StackBackup>): void {
   const { stack } = entry.record;
   const now = timestamp(nowMs);
   const parts = partsOf(tables, stack);
+  if (sharesServer(context, parts)) return;
   const problem = whyNotStarted(context, stack, parts);
 
   const started = { ...entry.record, started_at: now };
@@ -49,6 +51,28 @@ function start(context: PlanContext, entry: Entry<StackBackup>): void {
     replace(entry, record),
     ...dropped.map(remove),
   ]);
+}
+
+/**
+ * Checks whether another run, which may start in this plan, has yet to save one of these servers. A run that started
+ * now would save its volumes long before its databases.
+ */
+function sharesServer({ actions, snapshot: { tables } }: PlanContext, parts: readonly Part[]): boolean {
+  const servers = parts.filter(({ databases }) => databases).map(slotName);
+  if (servers.length === 0) return false;
+
+  const written = actions.flatMap(({ writes }) =>
+    writes.flatMap(({ record }) => (record && 'backup_id' in record ? record : [])),
+  );
+  const open = [...entriesOf(tables.stackBackups).map(({ record }) => record), ...written].filter(
+    ({ ended_at: at }) => !at,
+  );
+  return open.some((run) =>
+    run.parts?.some(
+      (part) =>
+        servers.includes(slotName(part)) && ['waits', 'runs'].some((state) => state === stateOfPart(tables, run, part)),
+    ),
+  );
 }
 
 function whyNotStarted({ invalid, snapshot }: PlanContext, stack: string, parts: readonly Part[]): string | undefined {

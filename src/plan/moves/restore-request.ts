@@ -41,7 +41,20 @@ export interface RestoreRequest extends SlotId {
   trusted_databases?: string[] | undefined;
   /** It leaves out the paths of `isUnsavedPath`: the caller checks those. */
   needs_all?: true;
+  /** For the restore of a stack: the backups of its slots. Those that share data with this slot are restored with it. */
+  chosen?: readonly ChosenBackup[];
 }
+
+/** The backup of one slot, with its volumes. */
+export interface ChosenBackup extends SlotId {
+  snapshot: string;
+  sources: readonly string[];
+  /** The revision that gets the data. Default: the current one. */
+  revision?: string | undefined;
+}
+
+const chosenFor = ({ chosen }: RestoreRequest, id: SlotId): ChosenBackup | undefined =>
+  chosen?.find((backup) => slotName(backup) === slotName(id));
 
 const maxNamed = 5;
 const maxParts = 32;
@@ -138,7 +151,7 @@ export function requestRestore(
       ),
     };
 
-  const parts = restorePartsOf(tables, request, recordsToRestore(tables, request, data));
+  const parts = restorePartsOf(tables, request, data);
   if ('problem' in parts) return parts;
   const sources = parts.flatMap((part) => part.sources);
   const volumes = as === undefined ? sources : sources.map((source) => restoredNameOf(as, source, sources));
@@ -199,13 +212,14 @@ function locateData(context: PlanContext, request: RestoreRequest): DataLocation
 /**
  * Returns the volume records whose data must be restored together with that of the requested slot. That is the whole
  * group if the data changes its node or is lost, and none for a restore into new volumes (`as`). Otherwise, it is the
- * slots whose directories are inside the requested one's and are missing.
+ * slots with a chosen backup, and those whose directories are inside the requested one's and are missing.
  */
 function recordsToRestore(tables: ClusterTables, request: RestoreRequest, data: DataLocation): Volume[] {
   if (request.as !== undefined) return [];
   const records = data.group.records.map(({ record }) => record);
   if (data.changesNode || data.isLost) return records;
-  return records.filter((record) => isWipedInside(tables, record, request));
+  const isChosen = ({ service, slot }: Volume): boolean => !!chosenFor(request, { service, slot: Number(slot) });
+  return records.filter((record) => isChosen(record) || isWipedInside(tables, record, request));
 }
 
 /** Returns what prevents a restore that replaces the data in use. */
@@ -293,7 +307,12 @@ function needsSearch(tables: ClusterTables, request: RestoreRequest, isLost: boo
   if (trigger !== 'operator' || [as, at, revision, snapshot, target].some((choice) => choice !== undefined))
     return false;
   if (isTotal) return archivesOf(tables, service).length > 0;
-  return isLost && (tables.meta?.record.epoch ?? 0) > 0 && unsearchedArchivesOf(tables, service).length > 0;
+  return (
+    isLost &&
+    !request.chosen &&
+    (tables.meta?.record.epoch ?? 0) > 0 &&
+    unsearchedArchivesOf(tables, service).length > 0
+  );
 }
 
 /**
@@ -369,8 +388,12 @@ function saverOf(
   tables: ClusterTables,
   ids: readonly SlotId[],
   source: string,
-  { snapshot }: RestoreRequest,
+  request: RestoreRequest,
 ): SlotId | undefined {
+  const { snapshot } = request;
+  const chosen = ids.find((id) => chosenFor(request, id)?.sources.includes(source));
+  if (chosen) return chosen;
+
   const savers = ids.filter(
     (id) => backupOf(tables, id)?.snapshots.length && savedSourcesOf(tables, id).includes(source),
   );
@@ -381,14 +404,12 @@ function saverOf(
 
 /**
  * Returns the parts of a restore, or what prevents it. A part names the backup from which some volumes of one slot are
- * restored. The requested slot comes first, then the slots of `records`, which are restored with it. Each volume is in
+ * restored. The requested slot comes first, then the slots that are restored with it. Each volume is in
  * one part only.
  */
-function restorePartsOf(
-  tables: ClusterTables,
-  request: RestoreRequest,
-  records: readonly Volume[],
-): RestorePart[] | Obstacle {
+function restorePartsOf(tables: ClusterTables, request: RestoreRequest, data: DataLocation): RestorePart[] | Obstacle {
+  const records = recordsToRestore(tables, request, data);
+  const isDataGone = data.changesNode || data.isLost;
   const parts: RestorePart[] = [];
   const slots = [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))];
   for (const id of slots) {
@@ -403,10 +424,17 @@ function restorePartsOf(
     const isCoveredByOthers = assigned.length < used.length && assigned.every(startsEmpty);
     if (isCoveredByOthers && request.snapshot === undefined) continue;
 
+    const chosen = chosenFor(request, id);
     const isSaved = (source: string): boolean => {
+      if (chosen) return chosen.sources.includes(source);
       if (service && coverageOf(source, service, tables) === 'included') return true;
       return backupOf(tables, id)?.saved_sources?.includes(source) ?? false;
     };
+    if (isRequested && chosen && !assigned.some(isSaved))
+      return {
+        problem: `its backup has ${chosen.sources.join(', ')}, which it no longer uses`,
+        advice: 'restore the deployment of the backup too, with --with-deployment',
+      };
     if (isRequested && assigned.length > 0 && !assigned.some(isSaved))
       return {
         problem: `${assigned[0]} is not backed up`,
@@ -417,7 +445,7 @@ function restorePartsOf(
 
     // On the same node, a volume without backups stays as it is. Otherwise it is a part of the restore, so that the
     // result reports it as missing.
-    const needed = records.length > 0 ? assigned : assigned.filter(isSaved);
+    const needed = (chosen ? isDataGone : records.length > 0) ? assigned : assigned.filter(isSaved);
     const sources = needed.filter((source) => !parts.some((part) => part.sources.includes(source)));
     if (isRequested && sources.length === 0)
       return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
@@ -451,7 +479,8 @@ function choosePart(
 ): RestorePart | Obstacle {
   const { hasSavedSource, isRequested, service, slot, sources } = subject;
   const id = { service: service.name, slot };
-  const named = isRequested ? request.snapshot : undefined;
+  const chosen = chosenFor(request, id);
+  const named = chosen?.snapshot ?? (isRequested ? request.snapshot : undefined);
   const recorded = backupOf(tables, id)?.snapshots.find((candidate) =>
     named ? named.startsWith(candidate.id) : !isLater(candidate.at, request.at),
   );
@@ -469,7 +498,7 @@ function choosePart(
 
   // An automatic recovery uses exactly the snapshot whose age has allowed it.
   const snapshot = request.trigger === 'recover' ? recorded?.id : named;
-  return withoutUndefined<RestorePart>({ ...id, sources, target, snapshot });
+  return withoutUndefined<RestorePart>({ ...id, sources, target, snapshot, revision: chosen?.revision });
 }
 
 function isLater(time: string, limit: string | undefined): boolean {
@@ -478,7 +507,8 @@ function isLater(time: string, limit: string | undefined): boolean {
 
 /** Returns the volumes with data that the slot uses after the restore. */
 function sourcesToRestore(tables: ClusterTables, service: Service, slot: number, request: RestoreRequest): string[] {
-  const revision = service.name === request.service ? request.revision : undefined;
+  const ownRevision = service.name === request.service ? request.revision : undefined;
+  const revision = chosenFor(request, { service: service.name, slot })?.revision ?? ownRevision;
   const { run } = tables.revisions.get(service.name)?.get(revision ?? '')?.record.spec ?? service;
   const recorded = tables.volumes.get(service.name)?.get(String(slot))?.record.sources ?? [];
   const imageVolumes = [...recorded, ...(backupOf(tables, { service: service.name, slot })?.sources ?? [])].filter(

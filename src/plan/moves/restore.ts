@@ -47,6 +47,15 @@ import {
   type RestorePart,
 } from './restore-request.ts';
 import { nextRevisionOf, reserve } from './target.ts';
+import {
+  haveAllCopied,
+  isPastReturn,
+  mayStartTogether,
+  maySwitchTogether,
+  runningInStack,
+  whyAbandoned,
+  whyDatabasesFailed,
+} from './together.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { abandonWrites, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
@@ -75,9 +84,9 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   };
   // Without fences, an automatic recovery continues only while the machine that has the data does not respond.
   const needsSilence = move.trigger === 'recover' && !haveFences(context, found.assignments);
-  const cancelled = whyCancelled(step, restore, needsSilence);
+  const cancelled = whyAbandoned(tables, move) ?? whyCancelled(step, restore, needsSilence);
   if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
-  const problem = whyFailed(step, restore, group, orders);
+  const problem = whyDatabasesFailed(move) ?? whyFailed(step, restore, group, orders);
   if (problem !== undefined) {
     const failed = orders.find(({ record }) => statusOfStep(record)?.state === 'failed');
     const findings = failed && failedRestoreWrites(context.snapshot, failed.record);
@@ -91,6 +100,7 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   if (!areOrdersDone || !isSafe || context.nodes.get(move.to).health !== 'alive') return move;
   if (restore.as !== undefined) return switchOver(step, restore, group, orders);
   const slots = [...group.slots];
+  if (move.phase === 'copying' && !haveAllCopied(tables, move)) return move;
   if (move.phase === 'copying')
     return write(step, {
       ...move,
@@ -99,7 +109,8 @@ export function advanceRestore(step: Step, restore: Restore): Move {
       stopped_at: timestamp(nowMs),
       restore: { ...restore, holds: true },
     });
-  return runningUsers(tables, group).length === 0 ? switchOver(step, restore, group, orders) : move;
+  const maySwitch = runningUsers(tables, group).length === 0 && maySwitchTogether(context, move);
+  return maySwitch ? switchOver(step, restore, group, orders) : move;
 }
 
 /**
@@ -119,12 +130,9 @@ function withFailedReplay(move: Move, restore: Restore, orders: readonly Entry<V
  * Returns why a restore is cancelled, or undefined: an operator has asked for that, or the node whose data it replaces
  * was assumed to be off, and has returned.
  */
-function whyCancelled(
-  { context, move: { desired, from = '' } }: Step,
-  restore: Restore,
-  needsSilence: boolean,
-): string | undefined {
-  if (desired === 'cancelled') return 'an operator cancelled it';
+function whyCancelled({ context, move }: Step, restore: Restore, needsSilence: boolean): string | undefined {
+  const { desired, from = '' } = move;
+  if (desired === 'cancelled' && !isPastReturn(context.snapshot.tables, move)) return 'an operator cancelled it';
   if (restore.is_source_off && context.nodes.get(from).livenessRevision !== 0)
     return `node ${from} has returned, with newer data`;
   return needsSilence && machineStateOf(context, from) === 'answers'
@@ -168,7 +176,7 @@ function whyUnsafeToReplace(
   if (missingVolumes !== undefined && changesNode && !isLossAccepted)
     return `${missingVolumes}, whose data is on node ${from}`;
 
-  const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
+  const rival = others.find((other) => !other.restore?.databases && group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
 
   for (const part of restore.parts) {
@@ -183,7 +191,7 @@ function whyUnsafeToReplace(
 
   const stopDeadlineMs = (timeoutStartMs(context, move.stopped_at) ?? Infinity) + restoreStopLimitMs;
   if (nowMs < stopDeadlineMs) return undefined;
-  const [consumer] = runningUsers(tables, group);
+  const [consumer] = [...runningUsers(tables, group), ...runningInStack(context, move)];
   return consumer === undefined ? undefined : `${consumer} did not stop`;
 }
 
@@ -224,7 +232,7 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
   if (!service?.run || !tables.meta) return { problem: `the service ${part.service} is deleted or invalid` };
   if (!target) return { problem: `the target ${part.target} is deleted or invalid` };
 
-  const chosen = revisionToRun(context, service, isOwnService ? restore.revision : undefined);
+  const chosen = revisionToRun(context, service, part.revision ?? (isOwnService ? restore.revision : undefined));
   if (!('revision' in chosen)) return chosen;
   const { revision, imageDigest } = chosen;
 
@@ -640,7 +648,8 @@ function releaseHold(step: Step, { holds: _holds, ...restore }: Restore, isCommi
   const service = tables.services.get(move.service)?.record;
   const awaitsRevision =
     restore.held_revision !== undefined && service && requestedIn(tables, service) === restore.held_revision;
-  return awaitsRevision ? move : write(step, { ...move, switched_at: timestamp(nowMs), restore });
+  if (awaitsRevision || !mayStartTogether(tables, move)) return move;
+  return write(step, { ...move, switched_at: timestamp(nowMs), restore });
 }
 
 /** Fails a restore whose target node was deleted. Unlike `end`, it aborts no order. */

@@ -38,7 +38,7 @@ test('a deployment that was rolled back is not in the lineage of a later one', (
 });
 
 const expiredOf = ([next, ...history]: ReturnType<typeof historyOf>): number[] =>
-  expiredDeployments(next ?? assert.fail(), history).map(({ number }) => number);
+  expiredDeployments(next ?? assert.fail(), history, new Set()).map(({ number }) => number);
 
 test('the history keeps 20 deployments, and the one that runs even after 20 failures', () => {
   assert.deepEqual(expiredOf(historyOf(...Array.from({ length: 22 }, () => ({})))), [2, 1]);
@@ -50,4 +50,14 @@ test('the history keeps 20 deployments, and the one that runs even after 20 fail
 test('the history of a large stack loses its oldest deployments sooner', () => {
   const services = { web: 'x'.repeat(1_300_000) };
   assert.deepEqual(expiredOf(historyOf(...Array.from({ length: 5 }, () => ({ services })))), [2, 1]);
+});
+
+test('the history keeps an older deployment that a backup names', () => {
+  const [next = assert.fail(), ...history] = historyOf(
+    ...Array.from({ length: 22 }, (_, at) => ({ uid: `${at + 1}` })),
+  );
+  assert.deepEqual(
+    expiredDeployments(next, history, new Set(['1'])).map(({ number }) => number),
+    [2],
+  );
 });

@@ -45,13 +45,21 @@ export function hasDeployerInput({ history, record }: StackState): boolean {
   return record.by_deployer === true || history.some(isOfDeployer);
 }
 
-/** Returns the deployments that are deleted when `next` is stored. An automatic rollback needs the current one. */
-export function expiredDeployments(next: Deployment, history: History): KeptDeployment[] {
+/**
+ * Returns the deployments that are deleted when `next` is stored. An automatic rollback needs the current one, and a
+ * restore those of the stack's backups, whose uids are `backedUp`.
+ */
+export function expiredDeployments(
+  next: Deployment,
+  history: History,
+  backedUp: ReadonlySet<string | undefined>,
+): KeptDeployment[] {
   let bytes = JSON.stringify(next).length;
   return history.filter((deployment, index) => {
     bytes += JSON.stringify(deployment).length;
     const isNeeded = deployment.number === next.previous?.deployment || !hasOutcome(deployment.status);
-    return !isNeeded && (index + 1 >= keptDeployments || bytes > maxHistoryBytes);
+    const isOld = index + 1 >= keptDeployments && !backedUp.has(deployment.uid);
+    return !isNeeded && (isOld || bytes > maxHistoryBytes);
   });
 }
 

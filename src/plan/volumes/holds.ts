@@ -5,6 +5,7 @@
 import { runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Backup, Move, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { marker } from '#model/databases/marker.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Subject } from './shared.ts';
@@ -51,6 +52,7 @@ export function holdsOf(tables: ClusterTables): Hold[] {
     ...moves.flatMap(
       ({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? [],
     ),
+    ...moves.flatMap(({ record }) => holdsOfStackRestore(tables, record)),
     ...backupHolds,
     ...holdsOfTakeovers(tables),
     ...holdsOfNewMachine(tables),
@@ -133,24 +135,51 @@ function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold |
  * Returns the hold that keeps slots stopped during a restore; undefined if they may run. A slot whose data is on no
  * node would start with empty volumes, so it is held from the beginning. For a replicated service, all slots are held.
  */
-function holdOfRestore(
-  tables: ClusterTables,
-  move: Move,
-  { as, held_revision: heldRevision, holds, revision }: Restore,
-): Hold | undefined {
+function holdOfRestore(tables: ClusterTables, move: Move, { as, holds }: Restore): Hold | undefined {
   const { from, phase = 'pending', service, slots = [], to, volumes = [] } = move;
   const hasNoData = as === undefined && !tables.nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
   if (!hasNoData && (!holds || phase === 'failed' || phase === 'cancelled')) return undefined;
   const isSwitched = phase === 'starting';
-  const awaited = isSwitched && heldRevision !== undefined && { service, revision };
   const wholeService = isReplicated(tables, service) && { service };
   return {
     ...wholeService,
     slots,
     node: isSwitched ? to : from,
     volumes,
-    reason: explain('held_for_restore', { to, ...awaited }),
+    reason: reasonOfRestore(tables, move),
   };
+}
+
+/**
+ * Returns the services and jobs that stop for a move of a stack's restore; none for any other move. A server of
+ * `db create` stops only if its own data is replaced.
+ */
+export function servicesHeldWith({ services }: ClusterTables, { restore, service }: Move): string[] {
+  const stack = restore?.together === undefined ? undefined : services.get(service)?.record.stack;
+  if (stack === undefined) return [];
+  const own = [...services.values()].filter(({ record }) => record.stack === stack && !record.metadata?.[marker]);
+  return own.map(({ record }) => record.name).sort();
+}
+
+function holdsOfStackRestore(tables: ClusterTables, move: Move): Hold[] {
+  if (!move.restore?.holds || move.phase === 'failed' || move.phase === 'cancelled') return [];
+  const reason = reasonOfRestore(tables, move);
+  return servicesHeldWith(tables, move).map((service) => ({
+    service,
+    slots: [],
+    node: undefined,
+    volumes: [],
+    reason,
+  }));
+}
+
+function reasonOfRestore({ services }: ClusterTables, { phase, restore, service, to }: Move): Explained {
+  const { held_deployment: heldDeployment, held_revision: heldRevision, revision } = restore ?? {};
+  const stack = services.get(service)?.record.stack;
+  if (phase === 'starting' && heldDeployment !== undefined && stack !== undefined)
+    return explain('held_for_deployment', { stack });
+  const awaited = phase === 'starting' && heldRevision !== undefined && { service, revision };
+  return explain('held_for_restore', { to, ...awaited });
 }
 
 /** Checks whether two volumes have files in common. */

@@ -5,6 +5,7 @@ import { Backups } from '#dashboard/pages/volumes/backups.tsx';
 import { VolumeTable } from '#dashboard/pages/volumes/index.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
+import { StackBackups } from './backups.tsx';
 import { type OfStack, useServiceRecords } from './stack.ts';
 
 export default function Data({ stack, services }: OfStack) {
@@ -17,7 +18,7 @@ export default function Data({ stack, services }: OfStack) {
         <VolumeTable isShown={(volume) => volume.services.some((name) => names.has(name))} />
       </Section>
       {attached.length > 0 && (
-        <Section title="Databases" note="Their backups are those of their server">
+        <Section title="Databases" note="Each backup of the whole app has them">
           <Table
             label="databases"
             first={10}
@@ -31,6 +32,7 @@ export default function Data({ stack, services }: OfStack) {
           />
         </Section>
       )}
+      <StackBackups stack={stack} />
       <Backups stack={stack} />
     </>
   );

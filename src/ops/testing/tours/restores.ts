@@ -59,6 +59,8 @@ export const tour: Tour = async (ops, context) => {
   const [cancelled] = await ops.listActivities(context, { kind: 'move', name: lost?.id ?? '' });
   assert.equal(cancelled?.state, 'cancelling');
 
+  await assert.rejects(collect(ops.restoreStack(context, { stack: 'shop' })), /has no backup/);
+
   await putUpdatedService(context);
   const current = async () =>
     (await ops.rolloutHistory(context, { service: 'notes' })).find((revision) => revision.current)?.number;

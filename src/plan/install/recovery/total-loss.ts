@@ -36,6 +36,7 @@ import {
   requestRestore,
 } from '#plan/moves/restore-request.ts';
 import { isReplicated, lacksOnlyNodes, replicaCopiesOf } from '#plan/volumes/replicated.ts';
+import { chosenAfterLoss, stackWarnings } from './stacks.ts';
 
 /** The machine that has restored the cluster. */
 export interface Successor {
@@ -227,7 +228,14 @@ function requestFor(context: PlanContext, volume: Volume, nodeId: string, others
     : undefined;
   return requestRestore(
     context,
-    { ...slotOf(volume), to, trigger: 'operator', is_source_off: true, needs_all: true },
+    {
+      ...slotOf(volume),
+      to,
+      chosen: chosenAfterLoss(tables, service.stack),
+      trigger: 'operator',
+      is_source_off: true,
+      needs_all: true,
+    },
     others,
   );
 }
@@ -402,6 +410,7 @@ export function restoreWarnings(tables: ClusterTables): string[] {
     ...singleCopyWarnings,
     ...missingReplicaWarnings,
     ...newerWalWarnings,
+    ...stackWarnings(tables),
     ...[...warningByRestoredSlot].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : [])),
   ];
 }

@@ -48,6 +48,7 @@ import { forgetVolumes } from '#plan/volumes/placement.ts';
 import { planArchives } from '#plan/databases/archive.ts';
 import { endSearches } from '#plan/databases/archive-search.ts';
 import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
+import { restoreStackDatabases } from '#plan/databases/of-restored-stack.ts';
 import { advanceTakeovers } from '#plan/stacks/takeover-steps.ts';
 import { prepareDeployments } from '#plan/stacks/deployment-pulls.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
@@ -116,6 +117,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
     }
   }
   advanceDatabaseChanges(context);
+  restoreStackDatabases(context);
   advanceTakeovers(context);
   prepareDeployments(context);
   planArchives(context);

@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { stackProject } from '#cli/testing/stack-project.ts';
+import { expect, run } from '#cli/testing/users.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { restoreStack } from '#ops/moves/restore-stack.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
+import { putAlive } from '#ops/testing/agents.ts';
+import { collect, putAs, settle } from '#ops/testing/context.ts';
+
+const at = '2025-01-01T00:00:00Z';
+
+/** Deploys the stack `shop` with the services `shop` and `db` twice, with the backup 5f0c1a2e in between. */
+async function start(t: TestContext, run: { run?: string } = { run: 'shop/5f0c1a2e' }) {
+  const project = await stackProject(t);
+  const { context } = project;
+  const put = (kind: Parameters<typeof keyOf>[1], ids: string[], record: object) =>
+    putAs(context, keyOf('demo', kind, ...ids), record);
+  const deploy = (tag: number) => {
+    const services = {
+      shop: { image: `localhost/shop:${tag}`, volumes: ['shop:/data'] },
+      db: { image: 'localhost/store:1', volumes: ['db:/data'] },
+    };
+    return project.deploy({ 'compose.yaml': JSON.stringify({ services, volumes: { shop: null, db: null } }) });
+  };
+  await deploy(1);
+  await deploy(2);
+
+  await putAlive(context, 'a');
+  await put('backup-target', ['far'], {
+    name: 'far',
+    storage: { type: 'directory', location: '/far' },
+    created_at: at,
+  });
+  const parts = ['db', 'shop'].map((name) => ({ service: `shop-${name}`, slot: 0, sources: [`shop_${name}`] }));
+  for (const [index, { service, sources }] of parts.entries()) {
+    const slot = { service, slot: '0', node_id: 'a', sources, created_at: at };
+    const snapshots = [
+      { id: `0000000${index}`, target: 'far', at: at.replace('00:00Z', `${index * 18 + 10}:00Z`), ...run },
+    ];
+    await put('volume', [service, '0'], slot);
+    await put('backup', [service, '0'], { ...slot, stack: 'shop', repository: `demo/shop/${service}/0`, snapshots });
+  }
+  const { uid } = (await readRecord(context, 'deployment', ['shop', '1'])) ?? assert.fail();
+  const backup = { stack: 'shop', backup_id: '5f0c1a2e', trigger: 'user', created_at: at, ended_at: at, parts };
+  if (run.run) await put('stack-backup', ['shop', '5f0c1a2e'], { ...backup, deployment: 1, deployment_uid: uid });
+  return { ...project, put };
+}
+
+test('the name of a stack means the stack, although it has a service of that name', async (t) => {
+  const { context } = await start(t);
+  const ctl = (line: string, code: number, pattern: RegExp) => expect(run(context, line.split(' ')), code, pattern);
+
+  await ctl('backup list shop', 0, /^5f0c1a2e .* complete +2\/2 +no, within 18m/m);
+  await ctl('backup restore shop', 2, /stops the stack shop.*not from one instant.*add --with-deployment/s);
+  await ctl('backup restore shop 00000001', 2, /this replaces shop_shop of shop-shop\/0/);
+  await ctl('backup restore shop 00000000', 2, /is for a single service.*shop-db/s);
+  await ctl('backup restore shop-db --with-deployment', 2, /needs a stack/);
+  assert.deepEqual(await readRecords(context, 'move'), []);
+});
+
+test('a stack with only separate backups is restored from those, and the question says how far apart they are', async (t) => {
+  const { context } = await start(t, {});
+  await expect(run(context, ['backup', 'restore', 'shop']), 2, /separate backups of its services.*within 18m/s);
+  await expect(run(context, ['backup', 'restore', 'shop', '--with-deployment', '--yes']), 1, /lacks the deployment/);
+});
+
+test('a stack rolls back only once all its data is replaced, and an interrupted restore is continued', async (t) => {
+  const { context, put, record } = await start(t);
+  const begin = () => {
+    const interrupt = new AbortController();
+    const input = { stack: 'shop', withDeployment: true, confirm: true };
+    const ended = collect(restoreStack({ ...context, signal: interrupt.signal }, input));
+    return () => {
+      interrupt.abort();
+      return settle(context, ended);
+    };
+  };
+  const moves = () => readRecords(context, 'move');
+  const switchMove = async (index: number): Promise<void> => {
+    const move = (await moves())[index] ?? assert.fail();
+    await put('move', [move.service, move.move_id], { ...move, phase: 'starting' });
+  };
+
+  const interruptFirst = begin();
+  await context.clock.until(async () => (await moves()).length === 2, 60_000, 'the moves');
+  await switchMove(0);
+  await context.clock.advance(1000);
+  assert.equal((await interruptFirst()).result.outcome, 'interrupted');
+  assert.equal((await record())?.deployment, 2);
+
+  const interruptSecond = begin();
+  await switchMove(1);
+  await context.clock.until(async () => (await record())?.deployment === 3, 60_000, 'the rollback');
+  await interruptSecond();
+  assert.equal((await readRecord(context, 'deployment', ['shop', '3']))?.origin.to, 1);
+  assert.deepEqual(
+    (await moves()).map(({ restore }) => restore?.held_deployment),
+    [2, 2],
+  );
+});

@@ -1,0 +1,120 @@
+// The backups of a whole stack, and the actions that make and restore one.
+import { useState } from 'react';
+import { Link } from 'wouter';
+import { describeInstant } from '#model/backups/words.ts';
+import { commandLine } from '#model/core/advice.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { CheckField } from '#dashboard/ui/fields.tsx';
+import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
+import { LoadedTable } from '#dashboard/ui/table.tsx';
+import { Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+
+type Backup = ResultOf<'listStackBackups'>[number];
+
+export function StackBackups({ stack }: { stack: string }) {
+  const backups = useOperation('listStackBackups', { stack }, { watch: ['stack-backup', 'backup'] });
+  return (
+    <Section title="Whole app" note="Each backup has all volumes and databases, and names the deployment that ran">
+      <p>
+        <Action
+          label="Back up the app"
+          title={`Back up ${stack}`}
+          operation="runStackBackup"
+          input={{ stack }}
+          stack={stack}
+          changes={[
+            { subject: `backups of ${stack}`, action: 'update', notes: ['a backup of all its data starts now'] },
+          ]}
+          command={commandLine('runStackBackup', { stack })}
+        />
+      </p>
+      <LoadedTable
+        label="backups of the app"
+        first={5}
+        query={backups}
+        keyOf={({ backup_id: id }) => id}
+        empty={
+          <Empty title="No backup of the whole app yet">
+            <Link href="/settings/backups">Add or test a backup target</Link>
+          </Empty>
+        }
+        columns={[
+          { title: 'Time', cell: ({ at }) => <Time at={at} /> },
+          { title: 'ID', kind: 'detail', cell: ({ backup_id: id }) => <code>{id}</code> },
+          { title: 'State', cell: (backup) => <State {...backup} /> },
+          {
+            title: 'Instant',
+            kind: 'detail',
+            cell: (backup) => backup.state === 'complete' && describeInstant(backup),
+          },
+          { title: 'Deployment', kind: 'detail', cell: ({ deployment }) => deployment },
+          {
+            title: 'Actions',
+            kind: 'actions',
+            cell: (backup) => backup.state === 'complete' && <Restore backup={backup} />,
+          },
+        ]}
+      />
+    </Section>
+  );
+}
+
+function State({ is_checked: isChecked, problem = '', state }: Backup) {
+  if (state === 'running') return <Status tone="busy">Saving</Status>;
+  if (state === 'complete') return <Status tone="good">{isChecked ? 'Complete, checked' : 'Complete'}</Status>;
+  return (
+    <>
+      <Status tone="bad">Incomplete</Status> <Sentence text={problem} />
+    </>
+  );
+}
+
+function Restore({ backup }: { backup: Backup }) {
+  const [withDeployment, setWithDeployment] = useState(false);
+  const [progress, setProgress] = useState<string[]>([]);
+  const { at, backup_id: id, deployment, stack } = backup;
+  const input = { stack, backup: id, withDeployment };
+  const time = new Date(at).toLocaleString();
+  const notes = [
+    `the whole app stops, and starts on the backup of ${time}; ${describeInstant(backup)}`,
+    'it loses all later writes; they stay only in copies of its volumes and databases',
+  ];
+  const lines = progress.map((line) => <p key={line}>{line}</p>);
+
+  return (
+    <Action
+      label="Restore the app"
+      look="danger"
+      title={`Restore ${stack}`}
+      operation="restoreStack"
+      input={{ ...input, confirm: true }}
+      stack={stack}
+      changes={[{ subject: `data of ${stack}`, action: 'update', notes }]}
+      command={commandLine('restoreStack', input)}
+      onOpen={() => setProgress([])}
+      onProgress={(event) =>
+        event.type === 'progress' && setProgress(event.rows.map(({ name, text }) => `${name}: ${text}`))
+      }
+      showResult={({ outcome }) =>
+        outcome === 'done' ? (
+          <Notice tone="good" title={`${stack} runs on the backup of ${time}`} />
+        ) : (
+          <Notice tone="bad" title="The restore has not succeeded">
+            {lines}
+          </Notice>
+        )
+      }
+    >
+      {deployment !== undefined && (
+        <CheckField
+          label={`Also roll back to deployment ${deployment}`}
+          checked={withDeployment}
+          onChange={setWithDeployment}
+        />
+      )}
+      {lines}
+    </Action>
+  );
+}

@@ -8,6 +8,7 @@ import { type Figure, keptRows, report } from '#bench/harness/report.ts';
 import { compareWith, hashOf } from './against.ts';
 import { localCalls } from './calls/local.ts';
 import { remoteCalls } from './calls/remote.ts';
+import { clone } from './clone.ts';
 import { convergence } from './convergence.ts';
 import { databaseFailover } from './database-failover.ts';
 import { floatingAddress } from './floating-address.ts';
@@ -30,6 +31,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   'floating-address': floatingAddress,
   'database-failover': databaseFailover,
   move,
+  clone,
   planning,
 };
 

@@ -358,7 +358,7 @@ export class MeshAgent implements Serving {
 
   /** Describes a service as a caller of names. Returns an empty list until its cluster's addresses are loaded. */
   #callerOf(service: MeshService): Caller[] {
-    const { name, allow, cluster, forwardsDns } = service.config;
+    const { name, allow, cluster, forwardsDns, onlyStack } = service.config;
     const addresses = this.#openClusters.get(clusterKey(cluster))?.addresses;
     return addresses
       ? [
@@ -368,6 +368,7 @@ export class MeshAgent implements Serving {
             addresses,
             names: service.names,
             hasOwnServers: !forwardsDns,
+            onlyStack,
             admits: (socket) => service.admits(socket),
             call: (socket, target) => service.call(socket, target),
             carry: (stream, target) => service.carry(stream, target),

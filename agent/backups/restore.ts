@@ -524,7 +524,13 @@ async function loadDump(
       });
 
     const { described, spec: appSpec } = await session.container();
-    const scratchNames = new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name]));
+    // The app of a restore into new volumes mounts the saved ones, and that of a clone the new ones.
+    const scratchNames = new Map(
+      places.flatMap(({ name, volume: { from, source } }) => [
+        [source, name] as const,
+        [from ?? source, name] as const,
+      ]),
+    );
     const spec = specForLoad(appSpec, work, described, scratchNames);
     const timeout = new AbortController();
     const signal = AbortSignal.any([run.signal, diskFull, timeout.signal]);

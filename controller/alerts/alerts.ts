@@ -19,6 +19,7 @@ import {
   isHeartbeatDue,
   nextAlert,
   planAlert,
+  withoutClones,
   retryPauseMs,
   testAlert,
   withoutTexts,
@@ -111,7 +112,10 @@ export class Alerts {
     // Without an answer, a full store does not count as repaired.
     this.#access = await this.#options.inspect().catch(() => this.#access);
     const facts = factsOf(clusterId, lead, { leader: 'this', nowMs: clock.now(), access: this.#access });
-    const problems = (this.#options.findProblems ?? findProblems)(facts);
+    const problems = withoutClones(
+      (this.#options.findProblems ?? findProblems)(facts),
+      validRecordsOf(facts.all, 'stack'),
+    );
     for (const channel of validRecordsOf(facts.all, 'alert-channel'))
       this.#startUnlessRunning(channel.name, async () => {
         const known = this.#progress.get(channel.name);

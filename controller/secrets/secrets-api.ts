@@ -139,14 +139,14 @@ export class SecretsApi {
    * `ofInstance` apply.
    */
   async loginOf(nodeId: string, { registry, ...request }: LoginRequest): Promise<ClusterLogin> {
-    const { clusterId, store, vault } = this.#options;
+    const { clusterId, store } = this.#options;
     if ('stack' in request) {
       const [node, stack] = await Promise.all([
         store.get(keyOf(clusterId, 'node', nodeId)),
         store.get(keyOf(clusterId, 'stack', request.stack)),
       ]);
       if (mayBuildFor(parseRecord(clusterId, 'node', node.kv), parseRecord(clusterId, 'stack', stack.kv)))
-        return currentLogin(vault, registry, request.stack);
+        return currentLogin(this.#options, registry, request.stack);
       throw denied(`the node ${nodeId} is no builder, or the stack ${request.stack} follows no repository`);
     }
     const assignment = await ('order_id' in request
@@ -154,7 +154,7 @@ export class SecretsApi {
       : this.#assignment(nodeId, request));
     const refusal = loginRefusal(assignment, registry);
     if (refusal !== undefined) throw denied(refusal);
-    return currentLogin(vault, registry, assignment.stack);
+    return currentLogin(this.#options, registry, assignment.stack);
   }
 
   /** Returns the image that an order of the node names for a service. */

@@ -41,7 +41,7 @@ export function digestsFor(
         advice: 'Ask an operator to deploy the stack',
       };
     try {
-      return { digest: await registries.digestOf(image, await currentLogin(ports.vault, host, stack)) };
+      return { digest: await registries.digestOf(image, await currentLogin(ports, host, stack)) };
     } catch (thrown) {
       const { message, next } = asPhotonError(thrown);
       return next === undefined ? { problem: message } : { refusal: message, advice: next };

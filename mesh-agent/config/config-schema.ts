@@ -37,6 +37,7 @@ export const schema: ConfigSchema = {
         control_addr: listenAddress,
         control_allow: { type: 'array', items: cidr, default: [] },
         forward_dns: { type: 'boolean', default: true },
+        only_stack: { type: 'string' },
         app_addr: listenAddress,
         mesh_bind_addr: listenAddress,
       },

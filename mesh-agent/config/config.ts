@@ -70,6 +70,8 @@ export interface ServiceConfig {
   allow: string[];
   /** Whether its queries for other names than those of services go to the machine's resolvers. */
   forwardsDns: boolean;
+  /** If set, it reaches only the virtual addresses of this stack's services. */
+  onlyStack?: string | undefined;
   /** The ports of each instance, its main port first. */
   instances: InstanceConfig[];
   upstreams: UpstreamConfig[];
@@ -94,6 +96,7 @@ interface ConfigFile {
     control_addr?: string;
     control_allow: string[];
     forward_dns: boolean;
+    only_stack?: string;
   } & Partial<Inbound>;
   instance: (SidecarInstance & Required<Pick<SidecarInstance, 'extra_port'>>)[];
   upstream: (CalledPort & { bind: string })[];
@@ -116,6 +119,7 @@ export function parseServiceConfig(content: string, file: string): ServiceConfig
       service.control_addr === undefined ? undefined : addressOf(service.control_addr, file, '$.service.control_addr'),
     allow: service.control_allow.map((subnet, at) => checkSubnet(subnet, file, `$.service.control_allow[${at}]`)),
     forwardsDns: service.forward_dns,
+    ...(service.only_stack !== undefined && { onlyStack: service.only_stack }),
     instances: [...single, ...found.instance].flatMap((instance, at) =>
       portsOf(instance, service.protocol, { file, path: `$.instance[${at}]` }),
     ),

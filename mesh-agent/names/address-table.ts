@@ -1,7 +1,7 @@
 // The virtual addresses of the cluster's services, as the store last returned them.
 // Guarantees: without the store, the saved addresses stay in effect, even after a restart; an address that was released
 // leads to its previous service only, whose name no longer resolves.
-import { calledName } from '#model/core/address.ts';
+import { calledName, parseCalledName } from '#model/core/address.ts';
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -89,8 +89,7 @@ export class AddressTable {
    */
   udpPortsFor(service: string): [address: string, target: string][] {
     if (this.#udpPorts.size === 0) return [];
-    const stack = this.#inUse.find((record) => record.service === service)?.stack;
-    const reachableServices = new Set(this.namesIn(stack).values());
+    const reachableServices = new Set(this.namesIn(this.stackOf(service)).values());
     const portRecords = [...reachableServices].flatMap((name) => this.#udpPorts.get(name) ?? []);
     return portRecords.slice(0, maxUdpPorts).map((record) => [record.address, calledName(record)]);
   }
@@ -98,6 +97,12 @@ export class AddressTable {
   /** Returns the service, or its extra port, that has, or had, this address. */
   serviceAt(address: string): string | undefined {
     return this.#nameByAddress.get(address);
+  }
+
+  /** Returns the stack of a called service, or of its port or part; undefined if it has none, or is deleted. */
+  stackOf(called: string): string | undefined {
+    const { service } = parseCalledName(called);
+    return this.#inUse.find((record) => record.service === service)?.stack;
   }
 
   /** Calls `listener` after each change of the addresses. */

@@ -15,6 +15,8 @@ export interface Caller {
   names: NamesOfCaller;
   /** See `Client`. */
   hasOwnServers?: boolean;
+  /** See `ServiceConfig`. */
+  onlyStack?: string | undefined;
   /** Checks whether the service may open another connection; if so, counts it. */
   admits(socket: Duplex): boolean;
   /** Serves a connection to another service. */

@@ -168,6 +168,23 @@ test('the proxy finds services by the names of the stack of the caller', async (
   assert.match((await socket.setEncoding('utf8').toArray()).join(''), /the web of the shop, called tunnel/);
 });
 
+test('an isolated service reaches only its own stack, whatever the policies allow', async () => {
+  const caller = '127.9.4.2';
+  await serve(
+    'test-web',
+    'http',
+    createHttpServer((_req, res) => void res.end('its own')),
+  );
+  await mesh.address('127.211.0.41', 'test-web', { stack: 'test' });
+  await mesh.placeIdentity('test-front');
+  await mesh.place({ name: 'test-front', allow: ['127.9.4.0/24'], onlyStack: 'test' });
+  await mesh.agent.reload();
+  await waitFor('its own stack to respond', async () => (await get('127.211.0.41', caller)) === '200  its own');
+
+  const refusal = '403 access_denied test-front is isolated, and web is no service of its stack';
+  assert.equal(await get(addresses.web, caller), refusal);
+});
+
 test('a service without instances or ports, or that does not exist yet, answers with the error of the mesh', async () => {
   assert.match(await get(addresses.idle), /^503 no_endpoint no instance of idle is ready/);
   assert.match(await get(addresses.worker), /^404 no_port the service worker has no port/);

@@ -281,8 +281,11 @@ export class Names {
     const flows = new UdpFlows(socket, target, this.#ports.clock);
     const onMessage = (datagram: Buffer, from: { address: string; port: number }): void => {
       const caller = this.#callers.at(from.address);
-      if (caller) flows.pass(datagram, caller, from);
-      else this.#noteRefusal(from.address, unknownService, this.#unknownCaller(from.address));
+      if (!caller) return this.#noteRefusal(from.address, unknownService, this.#unknownCaller(from.address));
+
+      const refusal = isolationRefusal(caller, target);
+      if (refusal) this.#noteRefusal(from.address, caller.service, refusal);
+      else flows.pass(datagram, caller, from);
     };
     socket.on('message', contain('connection', undefined, onMessage));
     if (!(await listenForDatagrams(socket, address))) return undefined;
@@ -366,6 +369,9 @@ export class Names {
     const target = addresses.serviceAt(called);
     if (target === undefined)
       return this.#refuse(socket, source, new CallFailure('unknown_service', `no service has the address ${called}`));
+
+    const refusal = isolationRefusal(caller, target);
+    if (refusal) return this.#refuse(socket, source, refusal);
     await caller.call(socket, target);
   }
 
@@ -406,4 +412,10 @@ export class Names {
     this.#trackedSockets.add(socket);
     socket.once('close', () => this.#trackedSockets.delete(socket));
   }
+}
+
+/** Returns why an isolated service may not call a target; undefined if it may. */
+function isolationRefusal({ addresses, onlyStack, service }: Caller, target: string): CallFailure | undefined {
+  if (onlyStack === undefined || addresses.stackOf(target) === onlyStack) return undefined;
+  return new CallFailure('access_denied', `${service} is isolated, and ${target} is no service of its stack`);
 }

@@ -57,6 +57,7 @@ export interface ServiceFile {
   protocol?: 'http' | 'grpc' | 'tcp';
   control?: number;
   controlHost?: string;
+  onlyStack?: string;
   allow?: string[];
   instances?: {
     id: string;
@@ -333,6 +334,7 @@ export class Mesh {
     const { endpoint = this.endpoint, nodeId, streams = [] } = file;
     return [
       `[service]\nname = "${name}"\nprotocol = "${protocol}"\ncontrol_allow = ${JSON.stringify(allow)}`,
+      ...(file.onlyStack === undefined ? [] : [`only_stack = "${file.onlyStack}"`]),
       ...(control === undefined ? [] : [`control_addr = "${controlHost}:${control}"`]),
       ...instances.map(
         ({ id, app, mesh, draining = false, drainUntil, everyPort, sendsPeer, extra = [], subsets = [] }) =>

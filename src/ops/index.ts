@@ -18,6 +18,7 @@ export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack } from './stacks/deploy.ts';
 export { deployGenerated, diffGenerated } from './stacks/generated.ts';
+export { cloneStack } from './stacks/clone.ts';
 export { pullStack, redeployStack } from './stacks/pull.ts';
 export { summarizeApps } from './stacks/summaries.ts';
 export { waitDeployed } from './stacks/wait.ts';

@@ -7,6 +7,7 @@ import { sameJson } from '#model/core/json.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import {
   bridgedServices,
+  isolatedServices,
   calledServiceOf,
   callersAfter,
   type CallRules,
@@ -63,9 +64,11 @@ export class LocalTargets implements Part {
     { ranges, view }: FirewallSnapshot,
   ): Promise<FirewallSnapshot['local']> {
     if (rules && view.known && view.value.forwarding !== undefined) {
-      const here = bridgedServices([...desired.assignments, ...desired.leaving]);
+      const assignments = [...desired.assignments, ...desired.leaving];
+      const here = bridgedServices(assignments);
+      const isolated = isolatedServices(assignments);
       // Without WireGuard, the callers decide what to watch. With it, the instances decide who may call.
-      if (!ranges?.hasWireguard) this.#updateCallers(rules, here);
+      if (!ranges?.hasWireguard) this.#updateCallers(rules, here, isolated);
       const hasOtherCallers = (service: string) => this.#callers.get(service)?.some((caller) => caller !== service);
       this.#setWatches(ranges?.hasWireguard ? [allServices] : here.filter(hasOtherCallers));
       if (!this.#hasListed) await this.#awaitLists();
@@ -76,7 +79,7 @@ export class LocalTargets implements Part {
       const retained = [...this.#services].filter(([service]) => listed.length === 0 || here.includes(service));
       this.#services = new Map([...retained, ...listed]);
       this.#hasListed ||= watches.every(({ mirror }) => mirror.state() !== 'listing');
-      this.#updateCallers(rules, here);
+      this.#updateCallers(rules, here, isolated);
     }
     return this.#decided && { callers: this.#callers, services: this.#services, isListed: this.#hasListed };
   }
@@ -89,11 +92,11 @@ export class LocalTargets implements Part {
    * Computes the allowed callers of each service, unless the rules and the services are the same as last time. `here`:
    * the services on this node. Services of other nodes count only while all services are watched (with WireGuard).
    */
-  #updateCallers(rules: CallRules, here: string[]): void {
+  #updateCallers(rules: CallRules, here: string[], isolated: string[]): void {
     const remote = this.#watches.has(allServices)
       ? [...this.#services].filter(([, { instances }]) => instances.some(({ address }) => address))
       : [];
-    const services = { here, elsewhere: remote.map(([service]) => service).sort() };
+    const services = { here, isolated, elsewhere: remote.map(([service]) => service).sort() };
     if (this.#decided?.rules !== rules || !sameJson(this.#decided.services, services))
       this.#callers = callersAfter(this.#callers, services, rules);
     this.#decided = { rules, services };

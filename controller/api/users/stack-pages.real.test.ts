@@ -113,6 +113,19 @@ test('a service gets a domain after the check of its DNS, and its URL is on the 
   await checkAccessible(page);
 });
 
+test('a stack is cloned, and the clone says that its deletion takes its data', async (t) => {
+  t.mock.method(ClusterAgents.prototype, 'volumes', () => Promise.resolve([]));
+  await visit('/stacks/shop');
+  await act(page, 'Clone', { Name: 'trial' });
+  await page.getByText('This is a clone').waitFor();
+  await page.getByRole('link', { name: 'https://trial-shop.example.org', exact: true }).first().waitFor();
+
+  await fillIn(page, 'Delete', {});
+  await dialog().getByText('with its volumes, databases and secrets').waitFor();
+  await confirm('Delete');
+  assert.deepEqual(await stored<Stack>('stack', 'trial'), {});
+});
+
 test('a host name with the public address of an ingress node passes the check of its DNS', async (t) => {
   const key = keyOf('demo', 'node', 'edge');
   await api.put(key, { node_id: 'edge', ip: publicIp, roles: ['ingress'] });

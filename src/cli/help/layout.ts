@@ -10,7 +10,7 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
     'Manifests and records': 'apply describe edit delete',
   },
   stack: {
-    'Deploy and run': 'deploy list status pull redeploy stop start delete',
+    'Deploy and run': 'deploy list status pull redeploy clone stop start delete',
     'Work with its files': 'diff edit export generate convert hand-back',
     'With `stack deploy --from`': 'webhook pause resume approve disconnect',
   },

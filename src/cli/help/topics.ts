@@ -162,13 +162,12 @@ depends_on:
     guides: ['jobs'],
   },
   staging: {
-    summary: 'run a second copy of an app, from another branch',
+    summary: 'run a second copy of an app, with its data',
     aliases: ['environments', 'preview'],
-    text: 'Deploy the same files under another stack name. That stack has its own services, volumes, secrets and variables, and so its own database. Commit what differs as compose.staging.yaml: the routes, and `ports: !reset []` if a service publishes ports. `explain basic-auth` shows a route with a password.',
+    text: '`stack clone` creates a second stack with a copy of the data and the secrets. It has its own host names, volumes and databases, and a login. It reaches neither the internet nor other stacks. Deploy to it as to any stack; `stack delete` deletes it with its data.',
     examples: {
-      'Give it its own variables': 'env set staging DB_PASSWORD',
-      'Follow the branch staging':
-        'stack deploy staging --from https://git.example.org/shop.git --ref staging -f compose.yaml -f compose.staging.yaml',
+      'Create the copy': 'stack clone shop staging',
+      'Follow the branch staging': 'stack deploy staging --from https://git.example.org/shop.git --ref staging',
     },
     guides: ['staging'],
   },

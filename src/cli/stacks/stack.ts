@@ -32,6 +32,7 @@ export function addStackCommands(program: Command, host: StackHost & { terminal:
   addDeploy(stacks, host);
   addPull(stacks);
   addRedeploy(stacks);
+  addClone(stacks);
   stacks.command('list').run((context) => list(context));
   stacks.command('status <stack>').run((context, stack) => status(context, stack));
   addStackHistory(stacks, env);
@@ -168,6 +169,16 @@ function addRedeploy(stacks: Command): void {
     .run((context, stack, flags) => {
       const run = (consent: Consent) => context.ops.redeployStack({ stack, ...consent });
       return deploy(context, stack, run, deployFlags(flags));
+    });
+}
+
+function addClone(stacks: Command): void {
+  deploymentFlags(stacks.command('clone <stack> <name>'))
+    .option('--backup <id>', 'use the data and the deployment of this backup, instead of a new one')
+    .option('--allow-internet', 'let the clone reach hosts outside of the cluster, such as a mail server', false)
+    .run((context, stack, name, { allowInternet, backup, ...flags }) => {
+      const run = () => context.ops.cloneStack({ stack, name, backup, allowInternet });
+      return deploy(context, name, run, deployFlags({ ...flags, allowHostAccess: false }));
     });
 }
 

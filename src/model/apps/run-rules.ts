@@ -59,6 +59,7 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
     'extra_hosts',
     'ipv6',
     'internal',
+    'isolated',
     'cloud_metadata',
     'external_networks',
   ] as const;

@@ -53,6 +53,7 @@ export type ContainerOptions = Pick<
   | 'init'
   | 'internal'
   | 'ipv6'
+  | 'isolated'
   | 'join'
   | 'labels'
   | 'network'
@@ -83,6 +84,7 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
     init,
     internal,
     ipv6,
+    isolated,
     labels,
     shm_bytes,
     sysctls,
@@ -113,6 +115,7 @@ export function containerOptionsOf(run: t.Run): ContainerOptions {
     init,
     internal,
     ipv6,
+    isolated,
     join: join && { service: join.service, ...(join.network && { network: true }), ...(join.pid && { pid: true }) },
     labels,
     network,

@@ -193,12 +193,13 @@ function checkUpdateOrder({ update }: Service, run: Run, refuse: Refuse): void {
 
 /** Refuses settings that can't work with the host network, where Docker changes nothing and forwards no port. */
 function checkHostNetwork({ extra_ports: extra = [], ports, protocol }: Service, run: Run, refuse: Refuse): void {
-  if (run.internal)
-    refuse(
-      '$.run.internal',
-      true,
-      'is for a bridge, and with network host the app reaches all that the machine does; leave it out',
-    );
+  for (const field of ['internal', 'isolated'] as const)
+    if (run[field])
+      refuse(
+        `$.run.${field}`,
+        true,
+        'is for a bridge, and with network host the app reaches all that the machine does; leave it out',
+      );
   if (run.ipv6)
     refuse(
       '$.run.ipv6',

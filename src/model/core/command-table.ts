@@ -71,6 +71,7 @@ export const operationCommands = {
   listStacks: ['stack list'],
   pauseStack: ['stack pause', { stack: arg }],
   pullStack: ['stack pull', { stack: arg, services: optionalArgs }],
+  cloneStack: ['stack clone', { stack: arg, name: arg, backup: option('--backup'), allowInternet: toggle('--allow-internet') }],
   redeployStack: ['stack redeploy', { stack: arg }],
   restartStack: ['rollout restart', { stack: stackArg }],
   resumeStack: ['stack resume', { stack: arg }],

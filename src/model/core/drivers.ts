@@ -40,6 +40,7 @@ export const driverFields = [
   'tmpfs',
   'ipv6',
   'internal',
+  'isolated',
   'cloud_metadata',
   'external_networks',
   'publish',

@@ -1362,6 +1362,10 @@ export interface Run {
    */
   internal?: boolean;
   /**
+   * Whether the container calls only services of its own stack, whatever the policies allow, and reaches no port of its machine. The services of a clone have it. It starts only on a node whose agent manages the firewall. Default: false.
+   */
+  isolated?: boolean;
+  /**
    * Networks that exist in the node's Docker, and that no cluster has created. The container is on them besides its service's bridge; no policy applies there. Each needs a grant.
    *
    * @maxItems 32
@@ -3869,10 +3873,20 @@ export interface Deployment {
  */
 export interface DeploymentOrigin {
   /**
-   * The files of a machine, `stack edit`, `env set STACK`, a change of `overrides`, `stack pull`, `stack redeploy`, `scale`, `rollout undo STACK`, a commit, or a template.
+   * The files of a machine, `stack edit`, `env set STACK`, a change of `overrides`, `stack pull`, `stack redeploy`, `stack clone`, `scale`, `rollout undo STACK`, a commit, or a template.
    */
   type:
-    'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'redeploy' | 'scale' | 'rollback' | 'commit' | 'template';
+    | 'files'
+    | 'edit'
+    | 'variables'
+    | 'overrides'
+    | 'pull'
+    | 'redeploy'
+    | 'scale'
+    | 'rollback'
+    | 'commit'
+    | 'template'
+    | 'clone';
   /**
    * Host name of the machine with the files.
    */
@@ -4728,9 +4742,9 @@ export interface Move {
    */
   to: NodeId;
   /**
-   * What started the move. revert: an operator has confirmed that the machine of `from` is off; nothing is copied, and the outdated copy on `to` becomes current. choose: the same while `from` runs.
+   * What started the move. revert: an operator has confirmed that the machine of `from` is off; nothing is copied, and the outdated copy on `to` becomes current. choose: the same while `from` runs. clone: a clone of a stack gets its data.
    */
-  trigger: 'operator' | 'drain' | 'recover' | 'revert' | 'choose';
+  trigger: 'operator' | 'drain' | 'recover' | 'revert' | 'choose' | 'clone';
   /**
    * Name of a new volume on `to` that gets the files of the marked copy in `volumes` (`volume copy`). Nothing stops, and no volume record changes.
    */
@@ -4847,6 +4861,24 @@ export interface Move {
        * Default: the newest one in the repository.
        */
       snapshot?: SnapshotId;
+      /**
+       * For a clone: the slot that has made the backup.
+       */
+      from?: {
+        service: DnsLabel;
+        /**
+         * Slot of the service.
+         */
+        slot: number;
+        /**
+         * Its volumes, in the order of those that get their data.
+         *
+         * @maxItems 64
+         *
+         * Items: Name or path.
+         */
+        sources: string[];
+      };
       /**
        * Names snapshots that no controller has recorded: the restored one, or newer ones.
        */
@@ -7427,6 +7459,49 @@ export interface Stack {
    * `on`: each deployment turns the labels for Traefik that nothing reads into routes. `offered`: the last one had such labels, and no user has decided. `domain import-traefik` sets it.
    */
   traefik_routes?: 'offered' | 'on' | 'off';
+  /**
+   * Makes it a clone, whose deployments are all confined. `stack clone` sets it when it creates the stack; only the controller changes it.
+   */
+  clone?: {
+    /**
+     * The stack that it is a copy of.
+     */
+    of: DnsLabel;
+    /**
+     * The backup with its data, as `STACK/ID`. Absent: it starts empty.
+     */
+    backup?: string;
+    /**
+     * Its apps and jobs do not run until the backup is restored.
+     */
+    awaits_data?: boolean;
+    /**
+     * Why the backup could not be restored.
+     */
+    problem?: string;
+    /**
+     * An operator has created it, so it may get data that was written with a grant.
+     */
+    by_operator?: boolean;
+    /**
+     * The host names in its `overrides` that are those of the original. It gets others for them.
+     *
+     * @maxItems 1024
+     */
+    replaced_hosts?: Hostname[];
+    /**
+     * Its containers reach hosts outside of the cluster.
+     */
+    allows_internet?: boolean;
+    /**
+     * The controller deletes it with its data, without a question.
+     */
+    is_disposable?: boolean;
+    /**
+     * The pull request that it is the preview of.
+     */
+    pull_request?: number;
+  };
   /**
    * The history in format 3, newest first. After `cluster upgrade --finish`, the controller turns it into Deployment records.
    *

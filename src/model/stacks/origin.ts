@@ -24,6 +24,7 @@ export function describeOrigin({
     overrides: subject ?? 'change of a domain or a database',
     pull: subject ?? 'newer images',
     redeploy: 'redeployment',
+    clone: `clone${subject ? ` of ${subject}` : ''}`,
     scale: `scaling${subject ? ` of ${subject}` : ''}`,
     rollback: `rollback to deployment ${to}`,
     commit: `commit ${id}${subject ? `: ${subject}` : ''}`,

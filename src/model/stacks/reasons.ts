@@ -56,6 +56,17 @@ export const stackReasons = {
       advise`nothing: it starts then. To cancel the takeover: ${commandFor('handBackStack', { stack })}`,
     'notice',
   ),
+  held_for_clone: row(
+    { backup: 'text' },
+    ({ backup }) => `it does not run until the clone has the data of the backup ${backup}`,
+    'nothing: it starts then',
+    'notice',
+  ),
+  clone_failed: row(
+    { stack: 'text', problem: 'text' },
+    ({ problem }) => `the clone could not get its data: ${problem}`,
+    (_about, { stack }) => advise`delete the clone, and create it again: ${commandFor('deleteStack', { stack })}`,
+  ),
   taking_over: row(
     { stack: 'text', progress: 'text' },
     ({ progress, stack }) => `the takeover of the stack ${stack} has not ended: ${progress}`,

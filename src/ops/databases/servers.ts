@@ -12,7 +12,7 @@ import {
 import { PhotonError } from '#model/core/errors.ts';
 import type { Resources, Service, ServiceInstance } from '#model/core/generated.ts';
 import { urlSecretOf } from '#model/databases/requests.ts';
-import type { SecretId } from '#model/secrets/secrets.ts';
+import type { SecretContent, SecretId } from '#model/secrets/secrets.ts';
 import { type Manifest, manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Changed, changeRecord, hasSecret, readValid, validated } from '#ops/store/change.ts';
@@ -133,13 +133,7 @@ export async function writeServer(
       : await replicatedManifest(context, serverToReplicate, replicas, found),
   ];
 
-  const passwords: [SecretId, string][] = found ? [] : [[adminSecretOf(server.service), newPassword(context)]];
-  if (server.engine.isSingle)
-    passwords.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
-  const isStored = await Promise.all(passwords.map(([id]) => hasSecret(context, id)));
-  const contents = passwords
-    .filter((_value, at) => !isStored[at])
-    .map(([id, value]) => ({ ...id, value: Buffer.from(value) }));
+  const contents = await missingPasswords(context, server, !found);
   const written = await withSecrets(context, async (secrets) =>
     writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
   );
@@ -154,6 +148,15 @@ export async function writeServer(
         }
       : written,
   );
+}
+
+/** Returns new values for the passwords of a server that are not stored. Only a new server gets an administrator's. */
+export async function missingPasswords(context: OpContext, server: Server, isNew: boolean): Promise<SecretContent[]> {
+  const passwords: [SecretId, string][] = isNew ? [[adminSecretOf(server.service), newPassword(context)]] : [];
+  if (server.engine.isSingle)
+    passwords.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
+  const isStored = await Promise.all(passwords.map(([id]) => hasSecret(context, id)));
+  return passwords.filter((_value, at) => !isStored[at]).map(([id, value]) => ({ ...id, value: Buffer.from(value) }));
 }
 
 const defaultResources: Resources = { cpu_millicores: 1000, memory_bytes: 1024 * 1024 * 1024 };

@@ -115,8 +115,9 @@ function imageOnNodes(
   context: AgentsContext,
   holders: readonly Node[],
   image: { id: string; name: string; stack: string },
+  stack: string,
 ): LocalImage {
-  const { id, name, stack } = image;
+  const { id, name } = image;
   if (holders.length === 0)
     throw new PhotonError(
       'image_missing',
@@ -156,7 +157,14 @@ export async function* sendBuiltImages(
     built,
     findImage,
     stack,
-  }: { built: Readonly<Record<string, string>>; stack: string; findImage: ImagesContext['findImage'] | undefined },
+    builtFor = stack,
+  }: {
+    built: Readonly<Record<string, string>>;
+    stack: string;
+    /** The stack to which the images are private, if that is another one. */
+    builtFor?: string | undefined;
+    findImage: ImagesContext['findImage'] | undefined;
+  },
   services: readonly Service[],
 ): AsyncGenerator<ImageEvent | WarningEvent> {
   const { instances, liveness, nodes } = (await readSnapshot(context)).snapshot.tables;
@@ -169,7 +177,7 @@ export async function* sendBuiltImages(
     if (!findImage && consumers.length === 0) continue;
     const reporting = await nodesWithImage(context, id);
     const holders = running.filter((node) => reporting.includes(node.node_id));
-    const image = findImage ? await findImage(name) : imageOnNodes(context, holders, { id, name, stack });
+    const image = findImage ? await findImage(name) : imageOnNodes(context, holders, { id, name, stack }, builtFor);
     if (image.id !== id)
       throw new PhotonError('conflict', `another build has replaced ${name}`, { next: 'Run the command again' });
     const compatibleNodes = allNodes.filter((node) => canRun(node, image));

@@ -43,8 +43,10 @@ import type { Guard } from '#platform/ports.ts';
 import { findFailedUpdate } from './changed-files.ts';
 import { changeStackRecord, readVariables } from './record.ts';
 import { planVariables, putVariables } from './variables.ts';
-import { waitResumed, waitStack } from './wait.ts';
+import { waitCloneData, waitResumed, waitStack } from './wait.ts';
 import { checkServices, deleteRecordsOf, withoutHolds, writeRecords } from './write-records.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { explain } from '#model/explain/reasons.ts';
 
 /** What a step needs besides its deployment. */
 export interface StepInput {
@@ -302,6 +304,8 @@ async function stopOutdatedRuns(context: SecretsContext, jobs: readonly Service[
 async function verify(work: Work): Promise<StatusChange> {
   const { context, deployment, status } = work;
   const { dropped = [], dropped_policies: policies, stack, unused_secrets: secrets } = deployment;
+  if ((await readRecord(context, 'stack', [stack]))?.clone?.awaits_data) return awaitCloneData(work);
+
   const stateIfNotReady = await waitForReadiness(work, dropped);
   if (stateIfNotReady) return stateIfNotReady;
 
@@ -315,6 +319,17 @@ async function verify(work: Work): Promise<StatusChange> {
   const rollouts = statuses.filter(({ key }) => keys.has(key)).map(({ record }) => record.rollout);
   if (!rollouts.some((rollout) => rollout?.state === 'complete' && rollout.unverified)) return { state: 'succeeded' };
   return { state: 'succeeded', unverified: true, message: 'it is unverified, because its route failed before it too' };
+}
+
+/** Waits, without a deadline, until a clone has its data. The time limit of its services begins only then. */
+async function awaitCloneData({ context, deployment: { stack } }: Work): Promise<StatusChange> {
+  const { outcome } = await follow(waitCloneData(context, stack), () => undefined);
+  if (outcome !== 'done') throw new PhotonError('conflict', 'could not observe the stack');
+
+  const problem = (await readRecord(context, 'stack', [stack]))?.clone?.problem;
+  if (problem === undefined) return { state: 'verifying' };
+  const { message } = explain('clone_failed', { problem, stack });
+  return { state: 'failed', failure: { message }, ...adviceFields(adviceOn('clone_failed', {}, { problem, stack })) };
 }
 
 /**

@@ -11,8 +11,8 @@ import { inactiveServices, note, type StackFacts, unlistedServices, warning } fr
 import { isFromCommit } from '#plan/stacks/deployments.ts';
 import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { decideOldData, type OldProject } from '#plan/stacks/takeover.ts';
-import type { LabelPlan } from '#plan/stacks/traefik-routes.ts';
-import { beginConversion, finishConversion, type Placement } from './convert.ts';
+import { type LabelPlan, planLabelRoutes } from '#plan/stacks/traefik-routes.ts';
+import { beginConversion, finishConversion, type Placement, type Unplaced } from './convert.ts';
 import { hasVersionedFiles, type Placed, placePaths, readFacts, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
@@ -29,6 +29,9 @@ import {
   withTakenImages,
 } from './take-over.ts';
 import { planLabels } from './traefik.ts';
+import type { Server } from '#plan/databases/records.ts';
+import { refusal } from '#plan/stacks/existing-data.ts';
+import { confine, planServers } from './confine.ts';
 
 /** What the store has before a deployment. */
 export interface StoredFacts extends StackFacts {
@@ -46,6 +49,8 @@ export interface ConvertedFacts extends StoredFacts {
   labels: LabelPlan;
   /** The containers of Docker Compose that the deployment takes over. */
   composeProject: OldProject | undefined;
+  /** The database servers that a clone lacks. */
+  servers?: Server[];
 }
 
 /**
@@ -77,6 +82,7 @@ export async function* convertForNodes(
   const isTakenOver = services.length > 0 && earlierTakeover !== undefined;
   const volumeFacts = await readVolumeFacts(context, request, firstPass.conversion, { present: services, isTakenOver });
   checkNamedNodes(volumeFacts);
+  if (stored.state.record.clone) return yield* convertClone(context, request, { ...stored, volumeFacts }, firstPass);
 
   const composeProject = yield* findOldProject(context, volumeFacts, {
     isAsked: takeOver !== undefined,
@@ -98,6 +104,38 @@ export async function* convertForNodes(
   conversion.services = yield* withTakenContainers(context, request, facts, earlierTakeover);
   conversion.services = yield* withAllowedNames(context, request, facts);
   return facts;
+}
+
+/**
+ * Finishes the conversion for a clone, and confines its services. It gets nothing that exists on a node, not even the
+ * directories beside its compose file: the original may use those. Throws as `confine`.
+ */
+async function* convertClone(
+  context: StackContext,
+  request: StackRequest,
+  stored: StoredFacts & { volumeFacts: LeftFacts },
+  firstPass: Unplaced,
+): AsyncGenerator<StackEvent, ConvertedFacts> {
+  const { basis, bundle, dataOn = [], takeOver } = request;
+  if (takeOver || dataOn.length > 0)
+    throw refusal('a clone gets no data that exists on a node', 'Leave out --take-over and --data-on');
+
+  const { state } = stored;
+  const volumeFacts = { ...stored.volumeFacts, machineId: undefined };
+  const versions = { isVersioned: hasVersionedFiles(bundle), wasCommit: isFromCommit(state.lineage) };
+  const pathFacts = { ...volumeFacts, ...versions, basis };
+  const placed = yield* placePaths(context, firstPass.conversion.relative, pathFacts, new Map());
+
+  // No Traefik reads the labels of a clone.
+  const labelled = [...firstPass.conversion.traefik.keys()];
+  const setting = basis.type === 'edit' ? basis.traefikRoutes : undefined;
+  const labels = planLabelRoutes(setting, { ...stored, conversion: firstPass.conversion }, labelled);
+  const converted = yield* finishConversion(firstPass, { places: placed.places, routedLabels: labels.routed });
+
+  const confined = await confine(context, { ...state.record, overrides: stored.overrides }, converted.services);
+  const conversion = { ...converted, services: confined.services };
+  const servers = await planServers(context, state.record, confined.servers);
+  return { ...stored, volumeFacts, composeProject: undefined, conversion, labels, placed, servers };
 }
 
 /** Gathers the facts that decide about the existing data of a stack's volumes. */

@@ -34,7 +34,7 @@ type ConversionInput = ConvertInput &
 export type Placement = Pick<ComposeInput, 'attached' | 'built' | 'places' | 'routedLabels' | 'taken'>;
 
 /** A conversion without a placement, and what is needed to repeat it with one. */
-interface Unplaced {
+export interface Unplaced {
   conversion: Conversion;
   convertWith: (placement: Placement) => Promise<Conversion>;
   /** The ids of built images, by name. */

@@ -1,11 +1,17 @@
-// Deletes the services, jobs and policies of a stack. Its data and the secrets of users stay.
+// Deletes the services, jobs and policies of a stack. Its data and the secrets of users stay, except those of a clone.
 // Guarantees: data that stays keeps its passwords: the history, the variables, and the secrets of the deployments.
 import { type Advice, advise, commandFor, joinAdvice, messageFields } from '#model/core/advice.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import { count } from '#model/core/count.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Service, Stack, Volume } from '#model/core/generated.ts';
-import { deploymentsSecret, isOfDeployment, secretCommand, variablesSecret } from '#model/secrets/secrets.ts';
+import {
+  deploymentsSecret,
+  isOfDeployment,
+  isServiceSecret,
+  secretCommand,
+  variablesSecret,
+} from '#model/secrets/secrets.ts';
 import { refuseServerInUse } from '#ops/write/database-guards.ts';
 import { recordOfSecret } from '#ops/secrets/change.ts';
 import { deleteFound } from '#ops/write/delete.ts';
@@ -18,7 +24,7 @@ import { builtImagesOf } from '#plan/stacks/built-images.ts';
 import type { KeptData } from '#plan/access/kept-data.ts';
 import { currentNumber } from '#plan/stacks/deployments.ts';
 import type { KeptDeployment } from '#model/stacks/deployments.ts';
-import type { AgentsContext } from '#ops/core/agents.ts';
+import { type AgentsContext, withAgents } from '#ops/core/agents.ts';
 import { follow } from '#ops/core/stream.ts';
 import { forgetBuilds } from './build.ts';
 import type { StackEvent } from './events.ts';
@@ -27,6 +33,15 @@ import { changeStackRecord, readHistory } from './record.ts';
 import { findStack, readStack } from './records.ts';
 import { deleteWithSecrets, readKeptData, secretNames } from './secrets.ts';
 import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { mirroredEntries } from '#ops/store/mirrored-records.ts';
+import { waitRows } from '#ops/store/wait-rows.ts';
+import { deleteVolume } from '#ops/volumes/delete.ts';
+import { readVolumes } from '#ops/volumes/read.ts';
+import { hasRole } from '#plan/access/principal.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
+import { hasEnded } from '#plan/volumes/move-record.ts';
+import type { Mirror } from '#store/mirror.ts';
 
 /** Data of a deleted service that stays on a node; `id` is `SERVICE/SLOT`. */
 export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
@@ -38,20 +53,26 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
 /**
  * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and
  * without `confirm` an `unconfirmed` that lists the services. `purge`: also deletes what an earlier deletion has kept
- * with the data; it throws `invalid_argument` while there is data.
+ * with the data; it throws `invalid_argument` while there is data. An operator of a clone deletes its data too.
  * @role deployer for stacks, changes
  */
 export async function* deleteStack(
   context: SecretsContext | (SecretsContext & AgentsContext),
   { confirm, purge = false, stack }: { stack: string; confirm?: boolean; purge?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
+  const record = await readRecord(context, 'stack', [stack]);
+  const isOperator = !context.principal || hasRole(context.principal, 'operator', stack);
+  if (record?.clone && isOperator && 'openAgents' in context) {
+    if (confirm !== true) throw unconfirmedClone(stack, record.clone.of);
+    return yield* deleteClone(context, { stack });
+  }
+
   // `findStack` throws for a stack without services, of which `purge` may still find something to delete.
   const mayBeEmpty = purge && (await hasLeftovers(context, stack));
   const { services } = yield* mayBeEmpty ? readStack(context, stack) : findStack(context, stack);
   const names = services.map((service) => keyIdsOf(service)[0] ?? '');
   // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
-  const record = await readRecord(context, 'stack', [stack]);
   const data = [
     ...describeHowToDeleteData(stack, await readKeptData(context, stack, services)),
     ...(await describeDatabases(context, stack)),
@@ -81,6 +102,94 @@ export async function* deleteStack(
   const kept = volumes.filter(({ service }) => names.includes(service));
   yield* describeDataAndImages(recordsIn(services), { isFromGit, kept, volumes });
   return [...records, ...kept.map(toKeptVolume)];
+}
+
+function unconfirmedClone(stack: string, original: string): PhotonError {
+  const effect = `this would delete the clone of ${original} permanently, with its volumes, databases and secrets`;
+  return new PhotonError('unconfirmed', effect, {
+    where: `stack ${stack}`,
+    next: `To delete it, add --yes. ${original} stays as it is`,
+  });
+}
+
+/** How long the instances of a clone may take to stop. */
+const cloneStopMs = 300_000;
+
+/**
+ * Deletes a clone with the volumes that are named after it, and with its secrets, and returns the deleted services and
+ * policies. Does nothing for any other stack. Its record goes last, so a repeated call continues. Needs the role
+ * `operator` for the clone. Throws `timeout`, and as `deleteVolume`.
+ */
+export async function* deleteClone(
+  context: SecretsContext & AgentsContext,
+  { stack }: { stack: string },
+): AsyncGenerator<StackEvent, Written[]> {
+  const record = await readRecord(context, 'stack', [stack]);
+  if (!record?.clone) return [];
+
+  const { services } = yield* readStack(context, stack);
+  await refuseServerInUse(
+    context,
+    services.map((service) => keyIdsOf(service)[0] ?? ''),
+  );
+  const deployments = await readHistory(context, record);
+  await disconnectStack(context, { stack });
+  await changeStackRecord(context, stack, (current) => withoutDeployments(current, deployments));
+
+  const present = await follow(readStack(context, stack), () => undefined);
+  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], []);
+  yield { type: 'deleted', records };
+  if (!isComplete(records)) return records;
+
+  await awaitUnused(context, stack);
+  const { rows } = await withAgents(context, (agents) => readVolumes(context, agents));
+  const volumes = [...new Set(rows.map(({ volume }) => volume))].filter((volume) => stackInName(volume) === stack);
+  for (const name of volumes) await deleteVolume(context, { name, confirm: true });
+  if (volumes.length > 0)
+    yield { type: 'note', message: `Deleted ${count(volumes.length, 'volume')}: ${volumes.join(', ')}` };
+  if (isOfGit(record, deployments)) yield* forgetBuilds(context, stack);
+
+  // A user has given one of its services data outside of the clone.
+  const { slots } = await readKeptData(context, stack, []);
+  for (const advice of describeHowToDeleteData(stack, { services: [], slots }))
+    yield { type: 'warning', ...messageFields(advise`The stack stays with data that is not its own. ${advice}`) };
+  if (slots.length > 0) return records;
+
+  await deleteRemains(context, stack);
+  yield { type: 'note', message: 'Deleted its secrets and its history' };
+  return records;
+}
+
+/** Waits until no instance and no restore uses a volume of a stack. Throws `timeout`. */
+async function awaitUnused(context: SecretsContext, stack: string): Promise<void> {
+  const { clusterId } = context;
+  const evaluate = (mirror: Mirror): Progress => {
+    const isRunning = mirroredEntries(clusterId, mirror, 'assignment').some(({ record }) => record.stack === stack);
+    const isRestored = mirroredEntries(clusterId, mirror, 'move').some(
+      ({ record }) => !hasEnded(record) && record.volumes?.some((volume) => stackInName(volume) === stack),
+    );
+    return { state: isRunning || isRestored ? 'waiting' : 'done', text: 'its instances' };
+  };
+  const watched = [prefixOf(clusterId, 'assignment'), prefixOf(clusterId, 'move')];
+  const wait = waitRows(context, { rows: [{ name: stack, evaluate }], watched }, cloneStopMs);
+  if ((await follow(wait, () => undefined)).outcome === 'done') return;
+
+  throw new PhotonError('timeout', 'its services are deleted, but not its data: they have not stopped yet', {
+    where: `stack ${stack}`,
+    next: advise`Run the command again later: ${commandFor('deleteStack', { stack })}`,
+  });
+}
+
+/** Deletes the secrets, the history and the record of a stack without services. Its logins for registries stay. */
+export async function deleteRemains(context: SecretsContext, stack: string): Promise<void> {
+  const secrets = await secretNames(context, stack);
+  await withSecrets(context, async (vault) => {
+    for (const id of secrets.map((name) => ({ scope: stack, name })).filter(isServiceSecret)) await vault.delete(id);
+  });
+
+  const { error } = (await deleteHistory(context, stack, secrets)) ?? {};
+  if (error)
+    throw new PhotonError(error.code, `could not delete its history: ${error.message}`, { where: `stack ${stack}` });
 }
 
 /** The facts of a stack that is about to be deleted. */

@@ -100,7 +100,7 @@ async function authorize(context: StackContext, request: StackRequest, planned: 
 /** Sends the built images and the directories, which only the user's machine may have. No service uses them yet. */
 async function* sendToNodes(
   context: StackContext | (StackContext & ImagesContext),
-  { basis, bundle: { built = {} }, stack }: StackRequest,
+  { basis, bundle: { built = {} }, origin, stack }: StackRequest,
   { changes, facts: { placed, services, state } }: PlannedStack,
 ): AsyncGenerator<StackEvent> {
   yield* sendChangedFiles(context, state.record, placed.changes, basis);
@@ -110,8 +110,9 @@ async function* sendToNodes(
   const toSend = Object.fromEntries(
     Object.entries(built).filter(([name, id]) => !isKept(basis) || runningImages.get(name) !== id),
   );
+  const builtFor = origin?.type === 'clone' ? state.record.clone?.of : undefined;
   if (Object.keys(toSend).length > 0)
-    yield* sendBuiltImages(context, { built: toSend, findImage, stack }, servicesOf(changes));
+    yield* sendBuiltImages(context, { built: toSend, builtFor, findImage, stack }, servicesOf(changes));
 
   const mounted = services.flatMap(({ run }) => run?.volumes?.map(({ source }) => source) ?? []);
   // An archive of 0 bytes is one of which an earlier deployment has kept only the hash.

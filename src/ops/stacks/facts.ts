@@ -1,7 +1,6 @@
 // Gathers the facts for a deployment of compose files: first the records of the store, then what only the nodes, the
 // controller's vault and the registries know about the converted services.
 // Guarantees: writes nothing. Stops at the first fact that rules out the deployment, and asks for no further one.
-import type { Conversion } from '#compose/convert.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Service, Stack } from '#model/core/generated.ts';
 import { describeProblem } from '#model/core/problem.ts';
@@ -45,6 +44,8 @@ import { type PlannedSecret, protectValues } from './secrets.ts';
 import type { StackRequest } from './stored-input.ts';
 import { keepRunningPorts } from './running-ports.ts';
 import { planVariables, refuseLostEnvFile } from './variables.ts';
+import { missingPasswords } from '#ops/databases/servers.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 
 /** The result of `gatherFacts`. */
 export interface Facts extends ConvertedFacts, Pick<Provision, 'writeShared'> {
@@ -71,12 +72,7 @@ export async function* gatherFacts(context: StackContext, request: StackRequest)
   yield* checkInput(context, request, converted);
 
   const trust = decideTrust(request, converted, converted.volumeFacts.mayGrant);
-  const { secrets, writeShared, ...records } = await planSecretsAndDatabases(
-    context,
-    request.stack,
-    converted.conversion,
-    trust,
-  );
+  const { secrets, writeShared, ...records } = await planSecretsAndDatabases(context, request.stack, converted, trust);
   const manifests = await compute(context, () => manifestsOf(context, request, records, { ...converted, trust }));
   const changes = yield* compareWithStore(context, request, { ...converted, manifests, secrets });
 
@@ -162,12 +158,14 @@ function checkBackup({ conversion, state: { lineage, record } }: ConvertedFacts)
 async function planSecretsAndDatabases(
   context: StackContext,
   stack: string,
-  conversion: Conversion,
+  { conversion, servers = [] }: ConvertedFacts,
   { isByDeployer }: Trust,
 ) {
   const { secrets, services } = await protectValues(context, stack, conversion);
   const fileSecrets = secrets.map((secret) => ({ ...secret, isByDeployer }));
-  const { contents, ...provision } = await planDatabases(context, services);
+  const newServers = servers.map(({ service }) => service);
+  const { contents, ...provision } = await planDatabases(context, [...services, ...newServers]);
+  for (const server of servers) contents.push(...(await missingPasswords(context, server, true)));
 
   const versions = contents.length === 0 ? [] : await withSecrets(context, (vault) => vault.versionsOf(contents));
   const databaseSecrets = contents.map((content, index) => ({ ...content, version: versions[index] ?? '' }));
@@ -208,7 +206,7 @@ async function* compareWithStore(
   const { composeProject, conversion, manifests, secrets, state } = facts;
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const backup = backupAfter(state.record, state.lineage[0], conversion.backup);
-  const record: Stack = backup ? { stack, backup } : { stack };
+  const record = withoutUndefined<Stack>({ stack, backup, clone: state.record.clone });
   const plan = (subset: readonly Manifest[]) => planChanges(context, subset, { supplied, stack: record });
   const compare = async (subset: readonly Manifest[]) => keepRunningPorts(context, await plan(subset), plan);
 

@@ -46,7 +46,7 @@ export type Basis =
       restarts?: ReadonlyMap<string, number | undefined>;
     }
   /** Any deployer. `images`: as `imagesAfter` returns them. */
-  | { type: 'rollback'; images: ReadonlyMap<string, string> };
+  | { type: 'rollback'; images: ReadonlyMap<string, string>; overrides?: Stack['overrides'] };
 
 /** The input of `deployStack` and `diffStack`. */
 export interface DeployInput extends Consent, DataChoice, Pick<DryRun, 'showValues'> {

@@ -201,6 +201,17 @@ export function waitResumed(context: OpContext, services: readonly string[]): Wa
   return waitRows(context, { rows, watched: routePrefixes(context.clusterId) }, forEverMs);
 }
 
+/** Waits, for any time, until a clone has its data, cannot get it, or is deleted. */
+export function waitCloneData(context: OpContext, stack: string): Wait {
+  const evaluate = (mirror: Mirror): Progress => {
+    const clone = mirroredEntry(context.clusterId, mirror, 'stack', stack)?.record.clone;
+    const isWaiting = clone?.awaits_data && clone.problem === undefined;
+    return { state: isWaiting ? 'waiting' : 'done', text: 'its data' };
+  };
+  const watched = [keyOf(context.clusterId, 'stack', stack)];
+  return waitRows(context, { rows: [{ name: stack, evaluate }], watched }, forEverMs);
+}
+
 /** Returns what a user must do so that the rollout of a service continues; undefined if it waits for no user. */
 function awaitedUserAction(clusterId: string, mirror: Mirror, name: string): Advice | undefined {
   const service = name === '' ? undefined : mirroredEntry(clusterId, mirror, 'service', name);

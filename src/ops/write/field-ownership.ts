@@ -153,6 +153,7 @@ const owners: {
     source: 'deployment',
     variables: 'deployment',
     inherits: 'kept',
+    clone: 'deployment',
     overrides: 'deployment',
     traefik_routes: 'deployment',
     deployment: 'deployment',

@@ -245,7 +245,7 @@ function writeRefusal(
   if (isInCertificateStack(firstId) && !hasRole(principal, 'operator'))
     return `only an operator changes the stack ${certificateStack}, which orders certificates`;
 
-  const refusal = contentRefusal(principal, request, rule, clusterId);
+  const refusal = contentRefusal(principal, request, rule, facts);
   if (refusal !== undefined) return refusal;
 
   // A role for the whole cluster suffices. A role for stacks does only if the kind has a rule for that.
@@ -273,7 +273,7 @@ function contentRefusal(
   principal: Principal,
   { after, before, key }: Request & { type: 'write' },
   rule: RecordRule<AnyRecord>,
-  clusterId: string,
+  { clusterId, owners }: AccessFacts,
 ): string | undefined {
   // An invalid value destroys a record too. An empty one only asks whether any value could be written.
   if (rule.toDelete && !hasRole(principal, rule.toDelete) && after !== '' && !recordIn(clusterId, key, after))
@@ -289,7 +289,7 @@ function contentRefusal(
 
   if (!rule.authorRefusal) return undefined;
   const written = recordIn(clusterId, key, after);
-  if (written) return rule.authorRefusal(principal, written);
+  if (written) return rule.authorRefusal(principal, written, { before: recordIn(clusterId, key, before), owners });
   // The author of an invalid record cannot be checked, and the record may become valid in a later release.
   return after ? 'it is invalid' : undefined;
 }

@@ -39,7 +39,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.external_networks.aliases run.external_networks.address
       run.publish.port run.publish.protocol run.attached run.join.network run.join.pid
       run.stop_timeout_s run.sandbox.no_new_privileges run.sandbox.pids_limit run.sandbox.read_only_root run.sandbox.strict run.working_dir
-      run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.internal run.shm_bytes run.ulimits.name
+      run.files.path run.files.content run.files.mode run.tmpfs.path run.tmpfs.size_bytes run.ipv6 run.internal run.isolated run.shm_bytes run.ulimits.name
       run.ulimits.soft run.ulimits.hard run.sysctls run.init run.extra_hosts run.group_add run.labels run.devices.target
       run.post_start.command run.post_start.user run.post_start.working_dir run.post_start.env
       run.sandbox.cap_drop backup.dump backup.load backup.before backup.after`,
@@ -97,7 +97,9 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
       source.git.generates
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides
-      deployment traefik_routes`,
+      deployment traefik_routes
+      clone.of clone.backup clone.awaits_data clone.problem clone.by_operator clone.replaced_hosts clone.allows_internet
+      clone.is_disposable clone.pull_request`,
     harmless: `cancelled by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
       backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.stop backup.dump
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at

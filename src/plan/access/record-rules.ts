@@ -10,6 +10,8 @@ import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
 import { hasRole, type Principal, type UserRole } from './principal.ts';
 import type { StackScope } from './stack-scope.ts';
+import { cloneRefusal } from './clones.ts';
+import type { Owners } from './owners.ts';
 
 /** A stored value, which may be invalid. */
 export interface Shown {
@@ -33,7 +35,7 @@ export interface RecordRule<R> {
   /** The same for the role `admin`. */
   needsAdmin?(after: R, before: R | undefined): string | undefined;
   /** Why this user may not write this record, whatever the role is; undefined if the user may. */
-  authorRefusal?(principal: Principal, after: R): string | undefined;
+  authorRefusal?(principal: Principal, after: R, stored: { before: R | undefined; owners: Owners }): string | undefined;
   /** Whether a role for these stacks reads the record. */
   isSeen?(scope: StackScope, record: Shown): boolean;
   /** The record without what it says about other stacks. */
@@ -184,6 +186,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   quota: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   stack: {
     toWrite: 'deployer',
+    authorRefusal: cloneRefusal,
     needsOperator: (after, before) => {
       if (!sameJson(after.inherits, before?.inherits)) return 'decides which defaults a stack inherits';
       const keepsVariables = !after.variables?.of_operators || sameJson(after.variables, before?.variables);

@@ -33,11 +33,13 @@ export interface EffectiveBackup {
   archives: boolean;
 }
 
-/** Returns the settings of a service over those of its stack; undefined if neither has any. */
+/** Returns the settings of a service over those of its stack; undefined if neither has any. A clone has no backups. */
 export function ownSettingsOf(
   { backup, metadata, stack = '' }: Pick<Service, 'backup' | 'metadata' | 'stack'>,
   { stacks }: Pick<SettingsTables, 'stacks'>,
 ): Service['backup'] {
+  if (stacks.get(stack)?.record.clone) return { ...backup, enabled: false, point_in_time: false };
+
   // A compose file does not describe a server of `db create`, so it must not end its backups.
   const stackSettings = metadata?.[marker] === 'server' ? undefined : stacks.get(stack)?.record.backup;
   return stackSettings ? { ...stackSettings, ...backup } : backup;

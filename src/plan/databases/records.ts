@@ -197,6 +197,7 @@ export function databaseJobOf(server: Server, database: Database): Service {
     run: {
       image,
       ...(service.run?.by_deployer && { by_deployer: true }),
+      ...(service.run?.isolated && { isolated: true, internal: true }),
       command: ['sh', '-ec', engine.provide],
       env: { SERVER: service.name, DATABASE: sqlNameOf(database) },
       secrets: [adminUse(server), { name: loginsSecretOf(server, database).name, target: loginsFile }],

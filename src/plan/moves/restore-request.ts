@@ -57,7 +57,7 @@ const chosenFor = ({ chosen }: RestoreRequest, id: SlotId): ChosenBackup | undef
   chosen?.find((backup) => slotName(backup) === slotName(id));
 
 const maxNamed = 5;
-const maxParts = 32;
+export const maxParts = 32;
 
 /** Returns the backup record of a slot, unless another stack created it under the name of the slot's service. */
 export function backupOf({ backups, services }: ClusterTables, { service, slot }: SlotId): Backup | undefined {
@@ -537,12 +537,12 @@ export function takenName({ nodes, services, volumes }: ClusterTables, names: re
  * Chooses the node for restored data. With `preferred`, only that node is checked; otherwise the best one is taken,
  * except the node that has the data now. Returns an obstacle if none can take it.
  */
-function chooseNode(
+export function chooseNode(
   context: PlanContext,
   group: Group,
   preferred: string | undefined,
   others: readonly Move[],
-  request: RestoreRequest,
+  request: Pick<RestoreRequest, 'needs_all'>,
 ): string | Obstacle {
   const { tables } = context.snapshot;
   // After a total loss, an outer directory without a backup is recorded on the new machine before the data inside it

@@ -59,6 +59,7 @@ import {
 import { imageToRun } from '#plan/images/reference.ts';
 import { abandonWrites, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
+import { withBackupOf } from './clone-order.ts';
 
 /** How long the consumers may take to stop. */
 const restoreStopLimitMs = 600_000;
@@ -89,7 +90,8 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   const problem = whyDatabasesFailed(move) ?? whyFailed(step, restore, group, orders);
   if (problem !== undefined) {
     const failed = orders.find(({ record }) => statusOfStep(record)?.state === 'failed');
-    const findings = failed && failedRestoreWrites(context.snapshot, failed.record);
+    // The app of a clone may fail to load a good backup, which must then not count as damaged.
+    const findings = failed && move.trigger !== 'clone' ? failedRestoreWrites(context.snapshot, failed.record) : [];
     return end({ ...step, move: withFailedReplay(move, restore, orders) }, 'failed', problem, findings);
   }
 
@@ -131,8 +133,9 @@ function withFailedReplay(move: Move, restore: Restore, orders: readonly Entry<V
  * was assumed to be off, and has returned.
  */
 function whyCancelled({ context, move }: Step, restore: Restore, needsSilence: boolean): string | undefined {
-  const { desired, from = '' } = move;
+  const { desired, from = '', service, trigger } = move;
   if (desired === 'cancelled' && !isPastReturn(context.snapshot.tables, move)) return 'an operator cancelled it';
+  if (trigger === 'clone' && !context.snapshot.tables.services.has(service)) return 'the clone was deleted';
   if (restore.is_source_off && context.nodes.get(from).livenessRevision !== 0)
     return `node ${from} has returned, with newer data`;
   return needsSilence && machineStateOf(context, from) === 'answers'
@@ -169,7 +172,7 @@ function whyUnsafeToReplace(
   const changesNode = from !== undefined && from !== move.to;
 
   const missingVolumes = missingVolumesText(orders);
-  if (missingVolumes !== undefined && restore.needs_all) return missingVolumes;
+  if (missingVolumes !== undefined && (restore.needs_all || move.trigger === 'clone')) return missingVolumes;
   // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is
   // off.
   const isLossAccepted = move.trigger !== 'recover' && restore.is_source_off;
@@ -287,7 +290,7 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
   // An old backup of the cluster may name a snapshot that is deleted. The agent then chooses one by this time.
   if (restore.needs_all && isRemote(target)) order.at = move.created_at;
 
-  return withReplay(step, restore, part, order);
+  return part.from ? withBackupOf(tables, part.from, order) : withReplay(step, restore, part, order);
 }
 
 /** Returns the revision and the image that will use the restored data: the requested revision, or the service's next. */

@@ -29,7 +29,9 @@ export function nextRevisionOf(
   | undefined {
   const { revision, rollout } = tables.statuses.get(service.name)?.record ?? {};
   const neverRollsBack = tables.revisions.get(service.name)?.get(revision ?? '')?.record.followed?.has_data;
-  const fallsBack = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete' && !neverRollsBack;
+  // The first rollout of a clone is paused until it has its data.
+  const isFirst = rollout?.state === 'paused' && rollout.from_revision === undefined;
+  const fallsBack = rollout && !['progressing', 'complete'].includes(rollout.state) && !neverRollsBack && !isFirst;
   const revisionId = fallsBack ? rollout.from_revision : revision;
   const recorded = tables.revisions.get(service.name)?.get(revisionId ?? '')?.record;
   const spec = revisionSpecOf(service);

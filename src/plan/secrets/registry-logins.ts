@@ -1,6 +1,6 @@
 // Decides which of the cluster's logins holds for an image. A login is the secret `registry:HOST`, which no service can
 // name. Pure.
-// Guarantees: the login of a stack holds for no other stack, and each login only for the host and port in its name.
+// Guarantees: the login of a stack holds for no other stack but its clones, and each login only for the host and port in its name.
 import { secretScopeOf, type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import type { ChosenLogin } from '#plan/core/cluster/snapshot.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
@@ -43,8 +43,9 @@ export function passwordProblem({
 }
 
 /** Returns the logins that may apply to a service of a stack. The first that exists applies. */
-export function loginsFor(registry: string, stack: string | undefined): SecretId[] {
-  return [...(stack === undefined ? [] : [loginId(registry, stack)]), loginId(registry, undefined)];
+export function loginsFor(registry: string, stack: string | undefined, original?: string): SecretId[] {
+  const stacks = [stack, original].filter((name) => name !== undefined);
+  return [...stacks, undefined].map((name) => loginId(registry, name));
 }
 
 /** The image of a service, about which a controller asks with the login of its stack. */
@@ -55,17 +56,18 @@ export interface ServiceTag {
 
 /**
  * Chooses the login for a registry and a stack. `versionOf` returns the current version of a secret; undefined if it
- * does not exist.
+ * does not exist. `original`: the stack that this one is a clone of.
  */
 export function chooseLogin(
   registry: string,
   stack: string | undefined,
   versionOf: (id: SecretId) => string | undefined,
+  original?: string,
 ): ChosenLogin {
-  for (const id of loginsFor(registry, stack)) {
+  for (const id of loginsFor(registry, stack, original)) {
     const version = versionOf(id);
-    if (version !== undefined)
-      return { secret: { ...id, version }, ...(stack !== undefined && id.scope === stack && { stack }) };
+    const owner = stackOfScope(id.scope);
+    if (version !== undefined) return { secret: { ...id, version }, ...(owner !== undefined && { stack: owner }) };
   }
   return stack === undefined ? {} : { stack };
 }

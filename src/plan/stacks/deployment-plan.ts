@@ -280,8 +280,12 @@ function warnAboutStarts(changes: readonly RecordChange<Service>[]): Message[] {
 }
 
 /** Warns of the jobs that a rollback runs again. */
-function warnAboutReruns({ basis }: DeploymentRequest, jobs: readonly Service[], { runs }: DeploymentFacts): Message[] {
-  if (basis.type !== 'rollback') return [];
+function warnAboutReruns(
+  { basis, origin }: DeploymentRequest,
+  jobs: readonly Service[],
+  { runs }: DeploymentFacts,
+): Message[] {
+  if (basis.type !== 'rollback' || origin?.type === 'clone') return [];
 
   return jobs
     .filter((job) => !isInternalJob(job) && !currentRun(job, runs.get(job.name) ?? []))

@@ -41,7 +41,7 @@ interface User {
   job?: unknown;
 }
 
-/** Returns all holds of a cluster: those of moves, restores, backups, takeovers, jobs and a new machine. */
+/** Returns all holds of a cluster: those of moves, restores, backups, takeovers, clones, jobs and a new machine. */
 export function holdsOf(tables: ClusterTables): Hold[] {
   const moves = [...tables.moves.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   const backups = [...tables.backups.values()].flatMap((row) =>
@@ -55,6 +55,7 @@ export function holdsOf(tables: ClusterTables): Hold[] {
     ...moves.flatMap(({ record }) => holdsOfStackRestore(tables, record)),
     ...backupHolds,
     ...holdsOfTakeovers(tables),
+    ...holdsOfClones(tables),
     ...holdsOfNewMachine(tables),
     ...[...tables.jobRuns.keys()].sort().flatMap((job) => holdOfJob(tables, job) ?? []),
   ];
@@ -90,6 +91,25 @@ function holdsOfTakeovers({ services, takeovers }: ClusterTables): Hold[] {
     const reason = explain('held_for_takeover', { node, stack });
     const held = [...services.values()].filter(({ record }) => record.stack === stack);
     return held.map(({ record }) => ({ service: record.name, slots: [], node, volumes: [], reason }));
+  });
+}
+
+/** Checks whether a service waits for the data of its clone. Database servers do not: they must run to get theirs. */
+export function awaitsCloneData({ stacks }: ClusterTables, { metadata, stack = '' }: Service): boolean {
+  return stacks.get(stack)?.record.clone?.awaits_data === true && metadata?.[marker] === undefined;
+}
+
+/** Returns the holds that keep a clone from running without its data. */
+function holdsOfClones(tables: ClusterTables): Hold[] {
+  return [...tables.stacks.values()].flatMap(({ record: { clone, stack } }) => {
+    if (!clone?.awaits_data) return [];
+    const { backup = '', problem } = clone;
+    const reason =
+      problem === undefined ? explain('held_for_clone', { backup }) : explain('clone_failed', { problem, stack });
+    const held = [...tables.services.values()].filter(
+      ({ record }) => record.stack === stack && awaitsCloneData(tables, record),
+    );
+    return held.map(({ record }) => ({ service: record.name, slots: [], node: undefined, volumes: [], reason }));
   });
 }
 

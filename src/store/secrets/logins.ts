@@ -5,17 +5,23 @@ import { loginCommand } from '#model/core/commands.ts';
 import { secretTitle } from '#model/secrets/secrets.ts';
 import { chooseLogin, loginIn, loginsFor, type RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import type { ChosenLogin } from '#plan/core/cluster/snapshot.ts';
-import type { ClusterLogin } from '#platform/ports.ts';
+import type { ClusterLogin, ClusterStore } from '#platform/ports.ts';
 import { setAgain } from './cipher.ts';
 import type { Vault } from './vault.ts';
+import { getRecord } from '#store/read.ts';
 
 /** Returns the login that holds for the services of a stack now. Throws as `Vault.value`. */
-export async function currentLogin(vault: Vault, registry: string, stack: string | undefined): Promise<ClusterLogin> {
+export async function currentLogin(
+  { vault, ...cluster }: ClusterStore & { vault: Vault },
+  registry: string,
+  stack: string | undefined,
+): Promise<ClusterLogin> {
+  const original = stack === undefined ? undefined : (await getRecord(cluster, 'stack', stack))?.clone?.of;
   const versions = new Map<string, string | undefined>();
-  for (const id of loginsFor(registry, stack)) versions.set(id.scope, await vault.current(id));
+  for (const id of loginsFor(registry, stack, original)) versions.set(id.scope, await vault.current(id));
   return openLogin(
     vault,
-    chooseLogin(registry, stack, ({ scope }) => versions.get(scope)),
+    chooseLogin(registry, stack, ({ scope }) => versions.get(scope), original),
   );
 }
 

@@ -45,6 +45,15 @@ export const stackTexts: CommandTexts = {
     examples: { 'Update the image of the database': 'stack pull shop db' },
     guides: ['images'],
   },
+  'stack clone': {
+    summary: 'copy a stack with its data and secrets, without stopping it',
+    text: 'The clone reaches neither the internet nor other stacks. Its routes get their own host names and a login, and its cron jobs are paused. `stack delete` deletes it with its data.',
+    examples: {
+      'Try a change on the real data': 'stack clone shop staging',
+      'Look at the data of an earlier backup': 'stack clone shop yesterday --backup 4bba301e',
+    },
+    guides: ['staging'],
+  },
   'stack redeploy': {
     summary: 'replace all instances of a stack, in a deployment',
     text: 'Deploy the services again, with the images and settings that they have, and the current defaults of the cluster. Unlike `rollout restart`, this is verified, and is listed in the history. Jobs, stopped services and the servers of `db create` stay as they are. For newer images, use `stack pull`.',

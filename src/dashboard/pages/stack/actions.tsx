@@ -1,10 +1,12 @@
 // What a user can do to a whole stack.
-import { useState } from 'react';
-import { useLocation } from 'wouter';
+import { useRef, useState } from 'react';
+import { Link, useLocation } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
 import { isOfDatabase, ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
-import { CheckField } from '#dashboard/ui/fields.tsx';
+import { CheckField, SelectField, TextField } from '#dashboard/ui/fields.tsx';
 import { Notice } from '#dashboard/ui/layout.tsx';
 import { type OfStack, useServiceRecords } from './stack.ts';
 
@@ -16,8 +18,9 @@ function Affected({ services }: { services: readonly { name: string }[] }) {
   );
 }
 
-export function StackActions({ stack, services }: Omit<OfStack, 'record'>) {
+export function StackActions({ record, services, stack }: OfStack) {
   const [, navigate] = useLocation();
+  const mayDeleteData = useMay('deleteVolume', stack);
   const records = useServiceRecords(stack).data ?? [];
   const permanent = records.filter(({ kind, run, schedule }) => run && (kind !== 'job' || schedule));
   const stopped = permanent.filter((service) => service.stopped);
@@ -39,6 +42,7 @@ export function StackActions({ stack, services }: Omit<OfStack, 'record'>) {
         </Action>
       )}
       {running.some((service) => service.kind !== 'job' && !isOfDatabase(service)) && <Redeploy stack={stack} />}
+      {services.length > 0 && <Clone stack={stack} />}
       {running.length > 0 && (
         <Action
           label="Stop"
@@ -66,12 +70,103 @@ export function StackActions({ stack, services }: Omit<OfStack, 'record'>) {
         command={commandLine('deleteStack', { stack, confirm: true })}
         onDone={() => navigate('/')}
       >
-        <p className="muted">
-          Its instances stop. The data in its volumes stays. With data, its history, variables, domains and databases
-          stay for a later deployment. Otherwise they are deleted.
-        </p>
+        {record?.clone && mayDeleteData ? (
+          <p>
+            This clone is deleted permanently, with its volumes, databases and secrets. {record.clone.of} stays as it
+            is.
+          </p>
+        ) : (
+          <p className="muted">
+            Its instances stop. The data in its volumes stays. With data, its history, variables, domains and databases
+            stay for a later deployment. Otherwise they are deleted.
+          </p>
+        )}
       </Action>
     </>
+  );
+}
+
+/** Shows the button that copies a stack with its data, and then leads to the clone. */
+function Clone({ stack }: { stack: string }) {
+  const [, navigate] = useLocation();
+  const [name, setName] = useState('');
+  const [backup, setBackup] = useState('');
+  const [allowInternet, setAllowInternet] = useState(false);
+  const warnings = useRef<string[]>([]);
+  const input = { stack, name, allowInternet, ...(backup !== '' && { backup }) };
+  const reset = (): void => {
+    setName(`${stack}-staging`);
+    setBackup('');
+    setAllowInternet(false);
+    warnings.current = [];
+  };
+  return (
+    <Action
+      label="Clone"
+      title={`Clone ${stack}`}
+      operation="cloneStack"
+      input={input}
+      stack={stack}
+      isIncomplete={name === ''}
+      command={commandLine('cloneStack', input)}
+      onOpen={reset}
+      onProgress={(event) => event.type === 'warning' && warnings.current.push(event.message)}
+      showResult={() =>
+        warnings.current.length > 0 && (
+          <Notice tone="warn" title="The clone is being created">
+            {warnings.current.map((warning) => (
+              <p key={warning}>{warning}</p>
+            ))}
+            <Link href={`/stacks/${name}`}>Open {name}</Link>
+          </Notice>
+        )
+      }
+      onDone={() => warnings.current.length === 0 && navigate(`/stacks/${name}`)}
+    >
+      <p>
+        The clone gets a copy of the data and the secrets, and {stack} keeps running. Its routes get their own host
+        names and a login, and its cron jobs are paused.
+      </p>
+      <TextField label="Name" value={name} onChange={(event) => setName(event.target.value)} />
+      <BackupField stack={stack} value={backup} onChange={setBackup} />
+      <CheckField
+        label="Let it reach the internet, where it can send mail as the original does"
+        checked={allowInternet}
+        onChange={setAllowInternet}
+      />
+    </Action>
+  );
+}
+
+function BackupField({ onChange, stack, value }: { stack: string; value: string; onChange: (id: string) => void }) {
+  const backups = useOperation('listStackBackups', { stack }).data ?? [];
+  const complete = backups.filter(({ state }) => state === 'complete');
+  const options = complete.map(({ at, backup_id: id }) => ({
+    value: id,
+    label: `As of ${new Date(at).toLocaleString()}`,
+  }));
+  return (
+    <SelectField
+      label="Data"
+      options={[{ value: '', label: 'As it is now' }, ...options]}
+      value={value}
+      onChange={(event) => onChange(event.target.value)}
+    />
+  );
+}
+
+/** Says of a clone what it is a copy of, and where its password is. */
+export function CloneNotice({ record }: Pick<OfStack, 'record'>) {
+  if (!record?.clone) return null;
+  const { allows_internet: allowsInternet, of } = record.clone;
+  return (
+    <Notice tone="idle" title="This is a clone">
+      <p>
+        It is a copy of <Link href={`/stacks/${of}`}>{of}</Link>, and reaches{' '}
+        {allowsInternet ? 'the internet, but no other stack' : 'neither the internet nor other stacks'}. Its routes ask
+        for the user clone, whose password is its <Link href="/secrets">secret</Link> clone-password.
+      </p>
+    </Notice>
   );
 }
 

@@ -6,7 +6,7 @@ import { AppStatus, urlsOf, useApps } from '#dashboard/pages/apps.tsx';
 import { History } from '#dashboard/pages/events.tsx';
 import { Problems, serviceKinds, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
-import { StackActions } from './actions.tsx';
+import { CloneNotice, StackActions } from './actions.tsx';
 import type { OfStack } from './stack.ts';
 import { Summary } from './summary.tsx';
 import { TraefikOffer } from './traefik.tsx';
@@ -41,6 +41,7 @@ export function Stack() {
   const Content = tabs.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
   const content = exists ? (
     <>
+      <CloneNotice record={record} />
       <TraefikOffer stack={stack} record={record} />
       <Tabs tabs={tabs.map(({ label, path }) => ({ label, href: `/stacks/${stack}${path}` }))} />
       <Suspense fallback={<Loading />}>
@@ -58,7 +59,7 @@ export function Stack() {
       parents={[{ label: 'Overview', href: '/' }]}
       status={exists && services.data && <AppStatus services={all} deployment={deployment} />}
       summary={urls.length > 0 && <Urls urls={urls} />}
-      actions={exists && services.data && <StackActions stack={stack} services={all} />}
+      actions={exists && services.data && <StackActions stack={stack} services={all} record={record} />}
     >
       {error && <Failure error={error} />}
       {problems && problems.length > 0 && <Problems problems={problems} first={2} />}

@@ -89,6 +89,8 @@ export const tour: Tour = async (ops, cluster) => {
   await settle(context, collect(ops.waitDeployed(context, { deployed: redeployed, timeoutMs: 1000 })));
   assert.equal((await ops.stackHistory(context, { stack }))[0]?.description, 'redeployment');
   assert.equal((await collect(ops.selectServices(context, { stack }))).result[0]?.restart, 1);
+  assert.equal((await collect(ops.cloneStack(context, { stack, name: 'copy' }))).result[0]?.id, 'copy/1');
+  await settle(context, collect(ops.deleteStack(context, { stack: 'copy', confirm: true })));
   await collect(ops.stopStack(context, { stack }));
   await assert.rejects(collect(ops.redeployStack(context, { stack })), /none of its services runs/);
   assert.equal((await collect(ops.deleteStack(context, { stack, confirm: true }))).result[0]?.action, 'deleted');

@@ -36,6 +36,7 @@ import { imageToRun } from '#plan/images/reference.ts';
 import { currentDeploymentStatus } from '#plan/core/cluster/snapshot.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 import { lastJumpMs } from '#plan/core/cluster/timers.ts';
+import { awaitsCloneData } from '#plan/volumes/holds.ts';
 
 /**
  * Backs up the data of a service before it gets this revision and image. `at`: the end of the backup; absent if it has
@@ -119,6 +120,7 @@ export function observeService(
     instancesBefore: deployment?.baseline?.instances[service.name]?.length,
     imageDigest: imageToRun(image),
     waitsForImage: imageWait !== undefined,
+    awaitsData: awaitsCloneData(tables, service),
     status: tables.statuses.get(service.name),
     revisions: tables.revisions.get(service.name),
     isBroken: (revisionId) => tables.invalid.has(context.key('revision', service.name, revisionId)),

@@ -175,11 +175,12 @@ export function imageQuestionOf(
   revision: string,
 ): { key: string; question: ImageQuestion } {
   const image = run?.image ?? '';
-  const { secrets } = context.snapshot.tables;
+  const { secrets, stacks } = context.snapshot.tables;
   const login = chooseLogin(
     registryHostOf(image),
     stack,
     (id) => secrets.get(secretKey(id))?.record.versions[0]?.version,
+    stacks.get(stack ?? '')?.record.clone?.of,
   );
   return {
     key: `${context.key('revision', name, revision)} ${login.secret?.version ?? ''}`,

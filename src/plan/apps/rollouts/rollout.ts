@@ -53,6 +53,8 @@ export interface RolloutInput {
   imageDigest: string | undefined;
   /** The revision waits for a registry login or for its build, which pauses its rollout. */
   waitsForImage: boolean;
+  /** So does a clone that awaits its data, which can take longer than the deadline. */
+  awaitsData?: boolean;
   status: Entry<ServiceStatus> | undefined;
   revisions: ReadonlyMap<string, Entry<ServiceRevision>> | undefined;
   /** Whether the record of a revision is unreadable. */
@@ -222,6 +224,7 @@ function leavesDatabase({ revisions, service: { record } }: RolloutInput, previo
 function canPause(input: RolloutInput, previous: string | undefined): boolean {
   return (
     input.waitsForImage ||
+    input.awaitsData === true ||
     (updateSettingsOf(input.service.record).paused && previous !== undefined && isKnown(input, previous))
   );
 }

@@ -28,6 +28,7 @@ export const clusterActionKinds = {
   reboot_advance: 'continue the rolling reboot',
   database_advance: 'continue the upgrade or the rotation of a database server',
   takeover_advance: 'continue a takeover from Docker Compose, or the way back',
+  clone_advance: 'record that a clone has its data, or why it cannot get it',
   job_schedule: 'start a scheduled run',
   job_advance: 'advance a run of a job: start its tasks, record their ends',
   member_rebuild: 'let a slot abandon its copy of a replicated volume',

@@ -49,6 +49,8 @@ export interface BridgeRule {
   namesPort?: number | undefined;
   /** Whether its containers reach no other network. */
   isInternal?: boolean;
+  /** Whether they reach nothing on the machine but their sidecar's DNS server and the addresses of services. */
+  isIsolated?: boolean;
   /** Whether they reach a cloud's metadata service. */
   hasMetadata?: boolean;
   /** They reach only these TCP and UDP ports of the machine. Absent: all that it opens to the network. */

@@ -36,6 +36,7 @@ export interface SidecarConfig {
     protocol?: Service['protocol'];
     control_addr?: string;
     forward_dns?: false;
+    only_stack?: string;
     control_allow?: string[];
   };
   instance?: SidecarInstance[];

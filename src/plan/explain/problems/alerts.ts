@@ -4,7 +4,7 @@
 // services never all. An alert lacks the last output of apps and jobs: it leaves the cluster, and they print secrets.
 import { withoutOutput } from '#model/secrets/app-output.ts';
 import { commandLine } from '#model/core/advice.ts';
-import type { AlertChannel, AlertState } from '#model/core/generated.ts';
+import type { AlertChannel, AlertState, Stack } from '#model/core/generated.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { recordOfSubject } from '#plan/explain/findings/finding.ts';
@@ -71,6 +71,12 @@ export function incidentKeyOf({ reason, subject }: ClusterProblem): string {
   return reason === 'invalid_record' && !/^(service|node)\//.test(subject)
     ? reason
     : `${recordOfSubject(subject)} ${reason}`;
+}
+
+/** Leaves out the problems of clones: they exist to be broken. */
+export function withoutClones(problems: readonly ClusterProblem[], stacks: readonly Stack[]): ClusterProblem[] {
+  const clones = new Set(stacks.flatMap(({ clone, stack }) => (clone ? stack : [])));
+  return problems.filter(({ stack = '' }) => !clones.has(stack));
 }
 
 /**

@@ -54,6 +54,7 @@ import { prepareDeployments } from '#plan/stacks/deployment-pulls.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
 import { endPulls } from '#plan/apps/replicas/pull-first.ts';
 import { endBuilds } from '#plan/apps/rollouts/builds.ts';
+import { fillClones } from '#plan/stacks/fill-clone.ts';
 
 /** A plan, and what the controller must remember for the next one. */
 export interface ClusterPlan extends Plan<ClusterAction> {
@@ -119,6 +120,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   advanceDatabaseChanges(context);
   restoreStackDatabases(context);
   advanceTakeovers(context);
+  fillClones(context);
   prepareDeployments(context);
   planArchives(context);
   endSearches(context);

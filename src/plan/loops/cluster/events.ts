@@ -52,6 +52,7 @@ const rows: Record<ClusterActionKind, Row> = {
   reboot_advance: { none: 'the drain, the loss and the return of each node have the events' },
   deployment_advance: { none: 'the outcome of the deployment has the event' },
   takeover_advance: { none: 'its record shows each phase, and its services have the events' },
+  clone_advance: { none: 'the outcome of its deployment has the event' },
   database_advance: ({ action }) => {
     const change = action.writes[0]?.record as DatabaseChange | undefined;
     // Runs and rollouts have the events of its steps.

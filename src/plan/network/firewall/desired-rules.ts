@@ -22,6 +22,7 @@ import { meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { reachesMetadata } from './cloud-metadata.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
+import { isolatedServices } from './local-targets.ts';
 
 /**
  * Returns the CIDR of the services' virtual addresses if this machine may use them. Returns undefined if the firewall
@@ -120,9 +121,9 @@ function valuesSortedByKey<T>(entries: Iterable<readonly [string, T]>): T[] {
 
 /** Returns the firewall's settings for each bridge, sorted by name. */
 function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[]): BridgeRule[] {
-  const internalServices = new Set(
-    [...snapshot.assignments, ...snapshot.leaving].flatMap(({ run, service }) => (run?.internal ? [service] : [])),
-  );
+  const assignments = [...snapshot.assignments, ...snapshot.leaving];
+  const internalServices = new Set(assignments.flatMap(({ run, service }) => (run?.internal ? [service] : [])));
+  const isolated = isolatedServices(assignments);
   const rules = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }): BridgeRule[] => {
     if (bridge === undefined) return [];
     const namesPort = namesPortOf(snapshot, service);
@@ -131,7 +132,10 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
     const isInternal = internalServices.has(service);
     const hasMetadata = reachesMetadata(snapshot, service);
     const buildRules = service === buildsService && { onlyPorts: portsForBuilds(snapshot) };
-    return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...buildRules }];
+    const isolation = isolated.includes(service) && { isIsolated: true };
+    return [
+      { bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...buildRules, ...isolation },
+    ];
   });
   return rules.sort((a, b) => (a.bridge < b.bridge ? -1 : 1));
 }

@@ -417,3 +417,11 @@ test('a drain gives the callers on other nodes three seconds to change their rul
     localInbound(snapshot, { memory: { address, drainingSinceMs: 1000 } }, [], ms);
   assert.deepEqual([countAt(3999), countAt(4000)], [1, 0]);
 });
+
+test('an isolated service calls no other stack in the kernel, even if all calls are allowed', () => {
+  const networksOf = (name: string): string[] => [name.replace(/-.*/, '_default')];
+  const rules = { environment: 'prod', meshAccess: 'allow', networksOf, policies: [], hasUnknown: false } as const;
+  const here = ['shop-db', 'test-db', 'test-web'];
+  const callers = callersAfter(new Map(), { here, elsewhere: [], isolated: ['test-web'] }, rules);
+  assert.deepEqual([callers.get('shop-db'), callers.get('test-db')], [['shop-db', 'test-db'], here]);
+});

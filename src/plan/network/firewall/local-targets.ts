@@ -7,6 +7,7 @@ import type { ByTarget, CalledInstance, CalledService } from '#plan/core/node/ne
 import { mayAnswer } from '#plan/core/observed-instance.ts';
 import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
+import { commonNetwork } from '#plan/network/policies/networks.ts';
 
 /** The policies and networks of the cluster. */
 export interface CallRules extends Pick<AccessQuery, 'environment' | 'meshAccess' | 'networksOf' | 'policies'> {
@@ -22,14 +23,19 @@ export function bridgedServices(assignments: readonly Assignment[]): string[] {
   return [...new Set(bridged.map(({ service }) => service))].sort();
 }
 
+/** Returns the services that have a container with `run.isolated`, in order. */
+export function isolatedServices(assignments: readonly Assignment[]): string[] {
+  return [...new Set(assignments.flatMap(({ run, service }) => (run?.isolated ? service : [])))].sort();
+}
+
 /**
  * Returns, for each target service, the services that the policies allow to call it without sidecars. At least one
  * service of each pair runs on this node (`services.here`). While a policy is unreadable, only the `previous` callers
- * are considered, so that no new one is allowed.
+ * are considered, so that no new one is allowed. An `isolated` service calls only over its networks, which are its stack's.
  */
 export function callersAfter(
   previous: ByTarget,
-  services: { here: string[]; elsewhere: string[] },
+  services: { here: string[]; elsewhere: string[]; isolated?: string[] },
   rules: CallRules,
 ): ByTarget {
   const all = [...new Set([...services.here, ...services.elsewhere])].sort();
@@ -37,9 +43,13 @@ export function callersAfter(
     if (rules.hasUnknown) return previous.get(target) ?? [];
     return services.here.includes(target) ? all : services.here;
   };
+  const isCutOff = (source: string, target: string): boolean =>
+    services.isolated?.includes(source) === true && commonNetwork(rules.networksOf, source, target) === undefined;
   return new Map(
     all.map((target) => {
-      const callers = candidatesFor(target).filter((source) => mayCallLocally({ ...rules, target }, source));
+      const callers = candidatesFor(target).filter(
+        (source) => !isCutOff(source, target) && mayCallLocally({ ...rules, target }, source),
+      );
       return [target, callers];
     }),
   );

@@ -601,25 +601,26 @@ test('a container on the host network gets no bridge, and starts only after the 
   assert.equal(filterProblem(node({}, { cgroups: { known: false, reason: 'old kernel' } }))?.code, 'isolation_off');
 });
 
-test('an internal container starts only while the kernel has its rule', () => {
-  const internal = assignment('web-0', { mesh: { mode: 'none' }, run: { image: 'app:1', internal: true } });
-  const engines = {
-    docker: { known: true, value: [unit('web-0', { state: 'created' })] },
-    process: undefined,
-  } satisfies NodeSnapshot['engines'];
-  const change = { assignments: [internal], engines };
-  const outcome = (snapshot: NodeSnapshot): string | undefined => {
-    const { actions, blocked } = planNode(snapshot);
-    return actions.some(({ kind }) => kind === 'start_unit')
-      ? 'starts'
-      : blocked.find(({ key }) => key.endsWith('web-0'))?.reason;
-  };
-  const withRules = (rules = noRules): NodeSnapshot => node({ table: 'current', written: { rules } }, {}, change);
-  assert.equal(outcome(withRules(planned(node()))), 'network_pending');
-  assert.equal(outcome(withRules(planned(node({}, {}, change)))), 'starts');
-  const { firewall: _none, ...off } = node({}, {}, change);
-  assert.equal(outcome(off), 'internal_open');
-});
+for (const field of ['internal', 'isolated'])
+  test(`an ${field} container starts only while the kernel has its rule`, () => {
+    const confined = assignment('web-0', { mesh: { mode: 'none' }, run: { image: 'app:1', [field]: true } });
+    const engines = {
+      docker: { known: true, value: [unit('web-0', { state: 'created' })] },
+      process: undefined,
+    } satisfies NodeSnapshot['engines'];
+    const change = { assignments: [confined], engines };
+    const outcome = (snapshot: NodeSnapshot): string | undefined => {
+      const { actions, blocked } = planNode(snapshot);
+      return actions.some(({ kind }) => kind === 'start_unit')
+        ? 'starts'
+        : blocked.find(({ key }) => key.endsWith('web-0'))?.reason;
+    };
+    const withRules = (rules = noRules): NodeSnapshot => node({ table: 'current', written: { rules } }, {}, change);
+    assert.equal(outcome(withRules(planned(node()))), 'network_pending');
+    assert.equal(outcome(withRules(planned(node({}, {}, change)))), 'starts');
+    const { firewall: _none, ...off } = node({}, {}, change);
+    assert.equal(outcome(off), 'internal_open');
+  });
 
 test('a process waits while the firewall of an agent of root fails, but not without root, with the firewall off, or as root', () => {
   const waits = new Map([[firewallKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);

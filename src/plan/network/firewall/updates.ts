@@ -141,11 +141,12 @@ export function isSidecarStarting({ mesh, waits }: NodeSnapshot, service: string
 }
 
 /**
- * Returns why a container with `run.internal`, which must reach no other network, may not start: the firewall is off or
+ * Returns why a container with `run.internal` or `run.isolated` may not start: the firewall is off or
  * has failed, or its rule is not written yet. Returns undefined if it may start.
  */
 function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
-  if (!assignment.run?.internal) return undefined;
+  const { internal, isolated } = assignment.run ?? {};
+  if (!internal && !isolated) return undefined;
   const { firewall, waits } = snapshot;
   if (!firewall) return reasonOf('internal_open', { problem: 'mesh.packet_filter is false' });
   if (!firewall.view.known) return reasonOf('internal_open', { problem: firewall.view.reason });
@@ -153,8 +154,8 @@ function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | 
   if (network && network.bridge === undefined)
     return reasonOf('internal_open', { problem: "the agent does not see Docker's bridges" });
 
-  const isIsolated = firewall.view.value.table !== 'absent' && writtenRuleOf(snapshot, network?.bridge)?.isInternal;
-  if (isIsolated) return undefined;
+  const rule = firewall.view.value.table === 'absent' ? undefined : writtenRuleOf(snapshot, network?.bridge);
+  if ((!internal || rule?.isInternal) && (!isolated || rule?.isIsolated)) return undefined;
 
   const failed = waits.get(firewallKey);
   return failed

@@ -448,6 +448,9 @@ function isolationChains(rules: FirewallRules): string[] {
     chain('input', 'filter hook input priority -1', [
       ...acceptTrackedInput,
       // Translated connections are those to names and to the DNS server.
+      ...bridges.flatMap(({ bridge, isIsolated }) =>
+        isIsolated ? `iifname ${quoted(bridge)} ct status ! dnat meta l4proto != { icmp, ipv6-icmp } reject` : [],
+      ),
       ...bridges.flatMap(({ bridge, onlyPorts }) =>
         onlyPorts
           ? `iifname ${quoted(bridge)} ct status ! dnat meta l4proto { tcp, udp } th dport != { ${onlyPorts.join(', ')} } reject`

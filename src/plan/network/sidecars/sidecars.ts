@@ -203,12 +203,14 @@ function desiredConfigOf(
   // could carry data out.
   const runs = instances.map((instance) => instance.assignment.run);
   const forwardsDns = !runs.every((run) => run?.dns?.length) && !runs.some((run) => run?.internal);
+  const isolated = instances.find(({ assignment }) => assignment.run?.isolated)?.assignment;
   return {
     service: {
       name: service,
       ...(protocol !== undefined && { protocol }),
       ...(control !== undefined && !inUse.includes(control) && { control_addr: control }),
       ...(!forwardsDns && { forward_dns: false }),
+      ...(isolated && { only_stack: isolated.stack ?? '' }),
       ...(networks.length > 0 && { control_allow: networks.map(({ subnet }) => subnet) }),
     },
     ...(instanceTables.length > 0 && { instance: instanceTables }),

@@ -1,0 +1,174 @@
+// stack clone, and the later commands for a clone, in a simulated store.
+import assert from 'node:assert/strict';
+import { type TestContext as Test, test } from 'node:test';
+import { stackProject } from '#cli/testing/stack-project.ts';
+import { deployerOf, expect, run } from '#cli/testing/users.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { listKind, readRecord, readRecords } from '#ops/store/read.ts';
+import { putAs } from '#ops/testing/context.ts';
+
+const created_at = '2026-11-01T00:00:00Z';
+
+const compose = `services:
+  web:
+    image: localhost/web
+    ports: ["8080:80"]
+    environment: [TOKEN]
+    secrets: [key]
+    volumes: ["data:/data", "./conf:/conf:ro"]
+    x-photoncloud: { routes: [{ host: shop.example.org }] }
+secrets: { key: { external: true } }
+volumes: { data: { name: shop_data } }
+`;
+
+/** Deploys `shop`, which has a variable, a secret, and data on the node. */
+async function shop(t: Test, text = compose) {
+  const project = await stackProject(t);
+  const { context } = project;
+  const ctl = (...args: string[]) => run(context, args, { input: 'sesame', env: { DOCKER_HOST: 'unix:///no.sock' } });
+  await expect(ctl('secret', 'create', 'key', '--stack', 'shop'), 0);
+  await expect(project.stack(['env set', 'TOKEN'], { input: 't0ken' }), 0);
+  await project.deploy({ 'compose.yaml': text, 'conf/site': 'listen 80' }, '--allow-host-access');
+
+  const putData = (service: string, source: string) => {
+    (project.agents.nodes['a']!.volumes ??= []).push({ source, is_own: true });
+    const volume = { service, slot: '0', node_id: 'a', sources: [source], created_at };
+    return putAs(context, keyOf('demo', 'volume', service, '0'), volume);
+  };
+  await putData('shop-web', 'shop_data');
+  const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at };
+  await putAs(context, keyOf('demo', 'backup-target', 'far'), target);
+
+  const keys = async () => (await context.store.list('')).kvs.map(({ key }) => key).filter((key) => !/audit/.test(key));
+  const service = async (name: string) => (await readRecord(context, 'service', [name])) ?? assert.fail(name);
+  return { ...project, ctl, keys, putData, service };
+}
+
+test('a clone gets the files, variables and secrets of the original, confined, and awaits a new backup', async (t) => {
+  const { agents, context, ctl, service } = await shop(t);
+  const before = await service('shop-web');
+  const output = await expect(
+    ctl('stack', 'clone', 'shop', 'staging'),
+    0,
+    /secret show clone-password --stack staging/,
+  );
+  assert.doesNotMatch(output, /warning/i);
+
+  assert.partialDeepStrictEqual(await service('staging-web'), {
+    routes: [{ host: 'staging-shop.example.org', basic_auth: 'clone-login' }],
+    run: { isolated: true, internal: true, volumes: [{ source: 'staging_of_shop_data' }, { target: '/conf' }] },
+  });
+  assert.match(agents.received.at(-1) ?? '', /^staging_dir_conf_\S+ on a$/);
+  await expect(ctl('secret', 'show', 'key', '--stack', 'staging'), 0, /sesame/);
+  assert.deepEqual((await context.ops.readStackVariables({ stack: 'staging' })).values, { TOKEN: 't0ken' });
+
+  const [backup] = await readRecords(context, 'stack-backup');
+  assert.partialDeepStrictEqual(await readRecord(context, 'stack', ['staging']), {
+    clone: { of: 'shop', backup: `shop/${backup?.backup_id}`, awaits_data: true },
+  });
+  assert.deepEqual(await service('shop-web'), before);
+});
+
+test('later deployments to a clone are confined too, even from the directory of the original on its node', async (t) => {
+  const { context, ctl, file, service, write } = await shop(t);
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0);
+  const deploy = () => ctl('stack', 'deploy', 'staging', '-f', file, '--allow-host-access');
+
+  write({
+    'compose.yaml': compose
+      .replace('ports:', 'networks: [n]\n    ports:')
+      .concat('networks: { n: { name: shop_default, external: true } }'),
+  });
+  await expect(deploy(), 0);
+  const { networks, run: { isolated, publish } = {} } = await service('staging-web');
+  assert.deepEqual([networks, isolated, publish], [['staging_of_shop_default'], true, undefined]);
+
+  write({ 'compose.yaml': compose.replace('data:/data', '/var/lib/docker:/data') });
+  await expect(deploy(), 2, /a clone cannot have this: staging-web needs the host access write:\/var\/lib\/docker/);
+  assert.deepEqual(await readRecords(context, 'grant'), []);
+});
+
+test('a refused clone writes nothing', async (t) => {
+  const privileged = await shop(t, compose.replace('ports:', 'privileged: true\n    ports:'));
+  const before = await privileged.keys();
+  await expect(privileged.ctl('stack', 'clone', 'shop', 'staging'), 2, /staging-web needs the host access privileged/);
+  assert.deepEqual(await privileged.keys(), before);
+
+  const { context, ctl, keys, putData } = await shop(t);
+  await putData('old-db', 'old_data');
+  await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'backup-target', 'far') }]);
+  const unchanged = await keys();
+  for (const [args, error] of [
+    [['staging'], /backup target add/],
+    [['staging', '--backup', '0a0a0a0a'], /has no backup 0a0a0a0a/],
+    [['shop'], /have this name/],
+    [['old'], /have this name/],
+  ] as const)
+    assert.match((await ctl('stack', 'clone', 'shop', ...args))[1], error);
+  assert.deepEqual(await keys(), unchanged);
+});
+
+test('a deployer clones no data that was written with a grant', async (t) => {
+  const { context, putData } = await shop(t, compose.replace('data:/data', './data:/data'));
+  const grant = { service: 'shop-web', access: ['write:/srv'], later_revisions: true, granted_by: 'anna', created_at };
+  await putAs(context, keyOf('demo', 'grant', 'shop-web'), grant);
+  const { run: { volumes = [] } = {} } = (await readRecord(context, 'service', ['shop-web'])) ?? {};
+  await putData('shop-web', volumes[0]?.source ?? '');
+
+  const [, output] = await run(deployerOf(context), ['stack', 'clone', 'shop', 'staging']);
+  assert.match(output, /only an operator clones the data of shop-web/);
+});
+
+test('an attached database is on a new server of the clone', async (t) => {
+  const { ctl, service } = await shop(t);
+  await expect(ctl('db', 'create', 'postgres:17', 'main'), 0);
+  await expect(ctl('db', 'attach', 'main', 'shop-web'), 0);
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0, /The backup lacks the database app_shop_web/);
+
+  assert.partialDeepStrictEqual(await service('staging-main'), {
+    stack: 'staging',
+    run: { image: 'postgres:17', isolated: true },
+  });
+  await expect(
+    ctl('secret', 'show', 'database.staging-main.web.url', '--stack', 'staging'),
+    0,
+    /@staging-main:5432\/app_staging_web/,
+  );
+  const [, secrets] = await ctl('secret', 'list', '--stack', 'staging');
+  assert.doesNotMatch(secrets, /database\.main/);
+  await expect(ctl('stack', 'delete', 'staging', '--yes'), 0);
+});
+
+test('the deletion of a clone asks first, and removes all of it and nothing else', async (t) => {
+  const { agents, context, ctl, keys, putData } = await shop(t);
+  await putData('staging-eu-db', 'staging-eu_data');
+  await putAs(context, keyOf('demo', 'service', 'staging-eu-db'), {
+    name: 'staging-eu-db',
+    stack: 'staging-eu',
+    protocol: 'tcp',
+    ports: {},
+    run: { image: 'db' },
+  });
+  const before = await keys();
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0);
+  await putData('staging-web', 'staging_of_shop_data');
+
+  assert.match((await ctl('stack', 'delete', 'staging'))[1], /the clone of shop permanently, with its volumes/);
+  assert.equal((await listKind(context, 'service')).length, 3);
+
+  await expect(ctl('stack', 'delete', 'staging', '--yes'), 0);
+  assert.deepEqual(agents.deleted, ['staging_of_shop_data on a']);
+  assert.deepEqual(
+    (await keys()).filter((key) => !/backups\/stacks|status\/deployments/.test(key) && !before.includes(key)),
+    [],
+  );
+  assert.deepEqual(new Set(before).difference(new Set(await keys())), new Set());
+});
+
+test("a deployer's deletion of a clone keeps its data", async (t) => {
+  const { agents, context, ctl, putData } = await shop(t);
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0);
+  await putData('staging-web', 'staging_of_shop_data');
+  await expect(run(deployerOf(context), ['stack', 'delete', 'staging', '--yes']), 0, /staging_of_shop_data/);
+  assert.deepEqual(agents.deleted, []);
+});

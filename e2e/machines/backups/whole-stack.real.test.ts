@@ -28,7 +28,7 @@ async function deploy(version: string): Promise<void> {
       entrypoint: ['sleep', '3600'],
       environment: { VERSION: version },
       volumes: ['files:/files'],
-      'x-photoncloud': { databases: [{ server: 'main', env: 'URL' }] },
+      'x-photoncloud': { databases: [{ server: 'main', env: 'URL' }], backup: { dump: [] } },
     },
     db: {
       image: postgres(15),

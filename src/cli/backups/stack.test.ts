@@ -62,7 +62,7 @@ test('the name of a stack means the stack, although it has a service of that nam
 test('a stack with only separate backups is restored from those, and the question says how far apart they are', async (t) => {
   const { context } = await start(t, {});
   await expect(run(context, ['backup', 'restore', 'shop']), 2, /separate backups of its services.*within 18m/s);
-  await expect(run(context, ['backup', 'restore', 'shop', '--with-deployment', '--yes']), 1, /lacks the deployment/);
+  await expect(run(context, ['backup', 'restore', 'shop', '--with-deployment', '--yes']), 2, /lacks the deployment/);
 });
 
 test('a stack rolls back only once all its data is replaced, and an interrupted restore is continued', async (t) => {

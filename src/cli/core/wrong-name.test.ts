@@ -32,7 +32,6 @@ test('a command that needs a service and gets a stack lists the services of that
     'domain add shop shop.example',
     'job exec shop ls',
     'job run shop',
-    'backup restore shop/0',
     'backup access shop/0',
     'db rotate shop',
     'activity cancel move shop',

@@ -24,7 +24,7 @@ import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 const hourMs = 3_600_000;
 const timeLimits = { attemptMs: 24 * hourMs, holdMs: hourMs };
 /** Limits of the schemas. */
-const maxCounts = { reported: 100, recorded: 300 };
+const maxCounts = { reported: 100, recorded: 1000 };
 
 interface Attempt {
   context: PlanContext;

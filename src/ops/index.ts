@@ -116,7 +116,7 @@ export { deleteBackups } from './backups/delete.ts';
 export { listBackups, readBackupAccess, runBackup } from './backups/backups.ts';
 export { listStackBackups, runStackBackup } from './backups/stacks.ts';
 export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
-export { restoreStack } from '#ops/moves/restore-stack.ts';
+export { restoreStack } from '#ops/stacks/restore.ts';
 export { addBackupTarget, listBackupTargets, removeBackupTarget, testBackupTarget } from './backups/targets.ts';
 export { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
 

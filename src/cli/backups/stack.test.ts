@@ -3,7 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { stackProject } from '#cli/testing/stack-project.ts';
 import { expect, run } from '#cli/testing/users.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { restoreStack } from '#ops/moves/restore-stack.ts';
+import { restoreStack } from '#ops/stacks/restore.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { putAlive } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';

@@ -5,7 +5,7 @@ import { bytesText } from '#model/core/bytes.ts';
 import { age } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { ListedStackBackup } from '#ops/backups/stacks.ts';
-import type { StackRestoreInput } from '#ops/moves/restore-stack.ts';
+import type { StackRestoreInput } from '#ops/stacks/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { showActivities, showActivity } from '#cli/activities/show.ts';

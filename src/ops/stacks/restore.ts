@@ -12,9 +12,9 @@ import type { OpContext } from '#ops/core/context.ts';
 import { follow } from '#ops/core/stream.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import { readContent, recordOrEmpty } from '#ops/stacks/record.ts';
-import { rollbackStack } from '#ops/stacks/redeploy.ts';
-import { stackRows, waitDeployed } from '#ops/stacks/wait.ts';
+import { readContent, recordOrEmpty } from './record.ts';
+import { rollbackStack } from './redeploy.ts';
+import { stackRows, waitDeployed } from './wait.ts';
 import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
 import { changeRecord, validated } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
@@ -37,7 +37,7 @@ import { requestStackRestore, unrestoredData } from '#plan/moves/restore-stack.t
 import { createContext } from '#plan/placement/context.ts';
 import { servicesIn } from '#plan/stacks/deployment-records.ts';
 import { hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
-import { moveRows } from './moves.ts';
+import { moveRows } from '#ops/moves/moves.ts';
 
 /** The input of `restoreStack`. */
 export interface StackRestoreInput extends Consent {

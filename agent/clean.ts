@@ -12,11 +12,13 @@ import { silentLog } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { listTable, removeTable } from '#platform/system/nftables.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
+import { hasSystemd } from '#platform/system/systemd.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { enginesOf, listEngines } from '#agent/core/engines.ts';
 import { openDrivers } from '#agent/loops/drivers.ts';
 import { createFirewall } from '#agent/network/firewall/nft.ts';
+import { Deadlines } from './processes/deadlines.ts';
 import { LocalStarter } from './processes/supervisor.ts';
 import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
@@ -47,6 +49,8 @@ export async function clean(
     await starter.remove(spec.name);
   }
   for (const result of results) if (result.status === 'rejected') throw result.reason;
+  const deadlines = new Deadlines(config.data_dir, hasSystemd());
+  for (const name of deadlines.list()) await deadlines.disarm(name);
   const memory = openMemoryFiles(config.data_dir);
   const { secrets, secretsKey } = pathsOf(config.data_dir);
   await Promise.all([memory.remove(memory.root), files.remove(secrets), files.remove(secretsKey)]);

@@ -39,6 +39,7 @@ import { findCaddyUid, prepareCaddyUser } from '#agent/ingress/user.ts';
 import { floatingNetwork } from '#agent/ingress/floating-network.ts';
 import { hostChecks } from '#agent/ingress/host-checks.ts';
 import { handOnWaiting } from '#agent/ingress/listeners.ts';
+import { Deadlines } from './processes/deadlines.ts';
 import { LogFiles } from './processes/log-file.ts';
 import { LocalStarter } from './processes/supervisor.ts';
 import { isAgentUnit } from './processes/transient-units.ts';
@@ -123,6 +124,7 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     // Apps and their data.
     engines,
     processes: shared.starter,
+    fenceDeadlines: isAgentUnit() ? new Deadlines(config.data_dir, true) : undefined,
     prober: createProber(),
     memory: openMemoryFiles(config.data_dir),
     findCopy,

@@ -210,6 +210,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     new PassEvents(interfaces, named.events, named.context.redactor),
     interfaces.watchHangs?.(named.events),
     named.probes,
+    named.context.fences,
     named.context.postStarts,
     named.context.verifications,
     named.listening,

@@ -36,6 +36,7 @@ import type { NodeRanges } from '#agent/network/ranges.ts';
 import type { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
 import type { Verifications } from '#agent/apps/health/verifications.ts';
+import type { Fences } from '#agent/apps/fences.ts';
 import type { PostStarts } from '#agent/apps/post-starts.ts';
 import type { NodeIdentity } from '#agent/certificates/node-certificate.ts';
 import type { DatabaseWatch } from '#agent/volumes/database-watch.ts';
@@ -71,6 +72,7 @@ export interface ApplyContext {
   databases: DatabaseWatch;
   disks: DiskWatch;
   downloads: Downloads;
+  fences: Fences | undefined;
   hooks: Hooks;
   keepalived: Keepalived;
   postStarts: PostStarts;
@@ -255,6 +257,7 @@ function unitHandlers(context: ApplyContext) {
       if (id === undefined)
         throw new PhotonError('internal', `could not start ${name}: no container or process was created for it`);
       await checkCopies(copies);
+      await context.fences?.beforeStart(name, id);
       await engineOf(context, driver).start(id, Object.keys(copies ?? {}));
       if (restart) restarts.set(name, (restarts.get(name) ?? 0) + 1);
     },

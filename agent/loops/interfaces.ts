@@ -4,6 +4,7 @@ import type { Enforcement } from '#agent/api/enforcement.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part } from '#agent/core/part.ts';
 import type { RecorderOptions } from '#agent/explain/usage/recorder.ts';
+import type { Deadlines } from '#agent/processes/deadlines.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import type { OrderHandlers, OrderTools } from '#agent/volumes/orders/handler.ts';
 import type { ImageTransfers } from '#agent/images/transfers.ts';
@@ -20,5 +21,7 @@ export interface LoopInterfaces extends AgentInterfaces {
   recordHistory?: (options: Pick<RecorderOptions, 'onRequests' | 'sidecars'>) => Part;
   /** Creates the part that kills hung proxies. Absent if the agent's processes are not real ones. */
   watchHangs?: (events: EventRecorder) => Part;
+  /** For fences. Absent unless the agent runs as the unit of an installation. */
+  fenceDeadlines?: Pick<Deadlines, 'arm' | 'disarm' | 'list'> | undefined;
   transfers?: Pick<ImageTransfers, 'fetch'> | undefined;
 }

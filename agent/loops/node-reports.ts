@@ -81,6 +81,7 @@ export class NodeReports implements Part {
       nodeId,
       restarts,
       images,
+      fences: context.fences,
       redact: (assignment, text) => redactor.redact(assignment, text),
       onInstance: (before, after) => events.note(eventsOfInstance(before, after)),
       onNode: (before, after) => events.note(eventsOfNode(nodeId, before, after)),

@@ -53,6 +53,7 @@ import { SavedState } from '#agent/store/saved-state.ts';
 import { SnapshotMaker } from './snapshot.ts';
 import { OutageTimer } from '#agent/store/store-outage.ts';
 import { PostStarts } from '#agent/apps/post-starts.ts';
+import { Fences } from '#agent/apps/fences.ts';
 import { Drains } from '#agent/apps/drains.ts';
 
 /** Marks a pass that is due only for the node's heartbeat. */
@@ -195,7 +196,7 @@ function createOrders({ common, mark }: Wiring, context: ApplyContext, records: 
 
 /** Returns what the handlers of actions and the snapshot share. */
 function createApplyContext({ interfaces, config, common, mark }: Wiring): ApplyContext {
-  const { clock, clusterId, files, log, paths, prober, uid } = common;
+  const { clock, clusterId, fenceDeadlines, files, log, paths, prober, uid } = common;
   const bundle = new TrustBundle(files, paths.bundle);
   const secretCache = new SecretCache(common);
   const redactor = new OutputRedactor(secretCache);
@@ -221,6 +222,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     databases: new DatabaseWatch({ ...common, onChange: mark }),
     hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
     keepalived: new Keepalived({ ...common, config, onChange: () => mark('keepalived') }),
+    fences: fenceDeadlines && new Fences({ ...common, deadlines: fenceDeadlines, onChange: () => mark('report') }),
     postStarts: new PostStarts({ ...common, path: paths.postStarts, onChange: mark }),
     verifications: new Verifications({ clock, prober, onChange: mark }),
     outputs: new TaskOutputs({ ...common, redactor, onKept: mark }),

@@ -40,6 +40,7 @@ import type { CopyIds, NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.t
 import { withRedactedOutput } from '#plan/secrets/printed-secrets.ts';
 import { databasesToReport, isClosed } from '#plan/volumes/new-database.ts';
 import { commit, type Outcome, type Write } from '#store/commit.ts';
+import type { Fences } from '#agent/apps/fences.ts';
 import type { Session } from '#agent/store/session.ts';
 import { getRecord } from '#store/read.ts';
 
@@ -62,6 +63,7 @@ export interface ReporterOptions extends NodePorts {
   /** `service/instance` → restarts by this run of the agent. */
   restarts: ReadonlyMap<string, number>;
   images: ReadonlyMap<string, string>;
+  fences?: Pick<Fences, 'secondsOf'> | undefined;
   /** Hides the secrets of an app in a text. */
   redact: (assignment: Assignment, text: string) => string;
   /** Called after a report was written. */
@@ -346,6 +348,7 @@ export class Reporter {
       hasImageVolumes:
         unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
       secretVersions: secretVersionsOf(view.snapshot, work),
+      fenceS: this.#options.fences?.secondsOf(name, record.fence_s),
       copies: view.copies?.get(name),
       databases: databasesToReport(work),
       verify: verifyResultOf(work, view.snapshot.verifications?.get(name), record),

@@ -103,6 +103,7 @@ export class Bed {
   osUpdater: LoopInterfaces['osUpdater'];
   runWithin: LoopInterfaces['runWithin'];
   kills: LoopInterfaces['kills'];
+  fenceDeadlines: LoopInterfaces['fenceDeadlines'];
   #controller: { cancel(): void } | undefined;
 
   constructor(seed = 1) {
@@ -208,6 +209,7 @@ export class Bed {
         reboot: async () => void this.reboots.push(this.host.bootId),
         osUpdater: this.osUpdater,
         runWithin: this.runWithin,
+        fenceDeadlines: this.fenceDeadlines,
         ...(this.kills && { kills: this.kills }),
         localNetwork: {
           interfaces: () =>

@@ -155,6 +155,8 @@ export interface Engine {
    * processes.
    */
   alive?(): Promise<ReadonlySet<string> | undefined>;
+  /** Checks whether its containers run on the agent's own machine. Only with `isContainer`. */
+  isOnThisMachine?(): Promise<boolean>;
   /** Returns the id of the new unit, or of the instance's existing one. */
   create(spec: UnitSpec): Promise<string>;
   /** Starts the unit. `usedCopies`: the volumes and paths on which an app of the cluster has already run. */

@@ -2,6 +2,7 @@
 // Guarantees: changes only containers and networks with this cluster's and node's labels, apart from `secondWriters`.
 // Never uses exec. Publishes ports only on the requested address. Every call has a timeout.
 // The caller must: cancel its subscriptions, or the process does not exit.
+import { hostname } from 'node:os';
 import { buffer } from 'node:stream/consumers';
 import type Docker from 'dockerode';
 import { PhotonError } from '#model/core/errors.ts';
@@ -325,6 +326,10 @@ export class DockerEngine implements ContainerEngine {
     for (const id of this.#ours) if (!existing.has(id)) this.#ours.delete(id);
     for (const id of this.#lastUnits.keys())
       if (!existing.has(id) && !this.#changing.has(id)) this.#lastUnits.delete(id);
+  }
+
+  async isOnThisMachine(): Promise<boolean> {
+    return (await this.#machineFacts()).Name === hostname();
   }
 
   /** Returns the ids of the containers with a process, from the names of cgroups; undefined if /proc can't be read. */

@@ -110,6 +110,7 @@ export class SimulatedDocker {
           missingLimits: this.missingLimits,
         })),
       list: () => pass('list', () => this.#list(identity)),
+      isOnThisMachine: () => Promise.resolve(true),
       alive: () =>
         Promise.resolve(new Set(this.#list(identity).flatMap(({ id, state }) => (state === 'running' ? id : [])))),
       images: {

@@ -147,22 +147,23 @@ test('the previous revision returns with its data, and not if the restore fails'
   assert.equal(await inside(second, 'notes', 'echo "$VERSION"; cat /data/row'), '\nschema-1\n');
 });
 
-test('a machine whose agent is dead is not recovered; once it is off, recover and the command of why restore its data', async () => {
+test('if an agent is dead, recover waits for its fence; once the machine is off, the command of why restores other data', async () => {
   await save(second, 'auto', 'saved');
   for (const service of ['auto', 'notes']) await inside(second, service, 'echo later >/data/row');
   await second.must('systemctl stop photoncloud-agent');
   await revokeLease(cluster, `liveness/${second.name}`);
   await setTimings(cluster.admin.ctl, { lease_s: 2, node_grace_s: 0 });
-  await whyMatches('auto', /the machine still responds/);
+  await whyMatches('notes', /which is failed/);
   await setTimings(cluster.admin.ctl, { lease_s: longLeaseS, node_grace_s: 30 });
   const refused = await first.run('photoncloud-ctl backup restore --yes notes');
   assert.match(refused.stderr, /its instance may still run/);
+  assert.equal(await inside(first, 'auto', 'cat /data/row'), 'saved\n');
+  assert.equal(await containerOf(second, 'auto'), '');
 
   await second.cutPower();
   const why = await whyMatches('notes', /is on node node-2, which is failed; its last backup is from \S+, \w+ ago/);
   await ctl(/photoncloud-ctl (backup restore .*)/.exec(why)?.[1] ?? assert.fail(why));
   assert.equal(await inside(first, 'notes', 'cat /data/row'), 'schema-1\n');
-  assert.equal(await inside(first, 'auto', 'cat /data/row'), 'saved\n');
 });
 
 test('the machine returns after its node was deleted: its copies stay, are diverged, and no app starts on them', async () => {

@@ -2,7 +2,7 @@
 import type * as t from '#model/core/generated.ts';
 import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
-import { dataVolumes } from '#model/volumes/mounts.ts';
+import { dataVolumes, writesSharedStorage } from '#model/volumes/mounts.ts';
 import { hasExternalAddress } from './run.ts';
 
 /**
@@ -53,11 +53,11 @@ export type ResolvedUpdate = Required<Omit<NonNullable<t.Service['update']>, 'fo
 /**
  * Returns a service's update settings with defaults. Default order: stop-first if old and new can't run side by side
  * (fixed host port, writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local
- * volume, a fixed published port and a fixed address on an external network always force stop-first, with one instance
- * unavailable.
+ * volume, a shared one with `stop_after_s`, a fixed published port and a fixed address on an external network always
+ * force stop-first, with one instance unavailable.
  */
 export function updateSettingsOf(
-  service: PortsSpec & Pick<t.Service, 'subsets' | 'update'>,
+  service: PortsSpec & Pick<t.Service, 'disconnect' | 'subsets' | 'update'>,
   hasImageVolumes = false,
 ): ResolvedUpdate {
   const update = service.update ?? {};
@@ -65,6 +65,7 @@ export function updateSettingsOf(
   // With subsets, the name of a slot leads to one instance.
   const mustStopFirst =
     hasData ||
+    (service.disconnect?.stop_after_s !== undefined && writesSharedStorage(service.run)) ||
     service.subsets !== undefined ||
     hasExternalAddress(service.run) ||
     machinePortsOf(service.run).length > 0;

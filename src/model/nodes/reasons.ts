@@ -56,6 +56,19 @@ export const nodeReasons = {
     `${checkMachine}; a new leader waits before it counts a node as lost`,
     'critical',
   ),
+  not_fenced: row(
+    { node: 'text', instance: 'text' },
+    ({ node, instance }) =>
+      `${instance} is not replaced: its node ${node} is failed, but it has no fence, so it may still write to its shared volume`,
+    ({ instance }) =>
+      advise`repair the node; or make sure that its machine is off, and have the instance replaced: ${deleteCommand(instance)}. For an automatic failover, set disconnect.stop_after_s`,
+  ),
+  waiting_for_fence: row(
+    { node: 'text', instance: 'text' },
+    ({ node, instance }) =>
+      `${instance} writes to a shared volume on node ${node}, which is failed; it is replaced once that machine must have killed it (disconnect.stop_after_s)`,
+    `${checkMachine}; if the agent returns in time, nothing is replaced`,
+  ),
   /** `replace_after_s`: how long the service waits for the node; absent: until the node counts as failed. */
   node_lost: row(
     { node: 'text', instance: 'text?', replace_after_s: 'number?' },

@@ -9,6 +9,13 @@ export function dataVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullabl
   return (run?.volumes ?? []).filter((volume) => !volume.read_only && volume.local !== false);
 }
 
+/** Checks whether an app writes to storage that all nodes see. */
+export function writesSharedStorage(run: Pick<t.Run, 'volumes'> | undefined): boolean {
+  return (run?.volumes ?? []).some(
+    ({ local, read_only: isReadOnly, source }) => local === false && !isReadOnly && !isMachineFile(source),
+  );
+}
+
 /** Checks whether replicas write to a volume of the same name, which only those on one machine share. */
 export function hasCommonVolume(run: Pick<t.Run, 'volumes'> | undefined): boolean {
   return dataVolumes(run).some(({ per_slot: isPerSlot }) => !isPerSlot);

@@ -4,10 +4,12 @@
 // node, so that the wait does not restart; only this case depends on wall clocks. Services without a longer wait are
 // not delayed.
 import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
-import { dataVolumes } from '#model/volumes/mounts.ts';
-import { drainSecondsOf } from '#model/apps/defaults.ts';
+import { dataVolumes, writesSharedStorage } from '#model/volumes/mounts.ts';
+import { drainSecondsOf, isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import { appAbilitiesOf } from '#model/core/drivers.ts';
+import { oldestFormat } from '#model/store/format.ts';
 import { resolveRun, runOf } from '#model/apps/run.ts';
-import type { Assignment, Service } from '#model/core/generated.ts';
+import type { Assignment, ClusterMeta, Service, ServiceInstance } from '#model/core/generated.ts';
 import { lostAtMs } from './node-health.ts';
 import type { CoreContext } from '#plan/core/cluster/context.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
@@ -44,6 +46,18 @@ export function stoppedAfterS({
   );
 }
 
+/** An agent of an older format would not renew the fences, and an upgrade may still roll back to it. */
+const firstFormatWithFences = 4;
+
+export function supportsFences(meta: ClusterMeta | undefined): boolean {
+  return (meta?.format ?? oldestFormat) >= firstFormatWithFences;
+}
+
+/** Checks whether an agent gives an instance a fence, if its machine can have one. */
+export function mayHaveFence(assignment: Assignment): boolean {
+  return assignment.stop_after_s !== undefined && appAbilitiesOf(assignment)?.isContainer === true;
+}
+
 /** A machine may kill an instance a little after its deadline. */
 const fenceMarginS = 5;
 
@@ -69,18 +83,43 @@ export function isFenced(context: CoreContext, node: string, assignments: readon
  * still works, and their services no longer wait for it. It counts on this leader's clock since it saw the node absent.
  */
 export function isPastStop(context: CoreContext, node: string, assignments: readonly Assignment[]): boolean {
-  const { memory, monotonicMs, tables } = context.snapshot;
-  const absentSinceMs = memory.absentSinceMs.get(node);
-  if (absentSinceMs === undefined) return false;
+  const { services } = context.snapshot.tables;
+  const isHeld = ({ service }: Assignment): boolean =>
+    heldUntilMs(services.get(service)?.record, context.nodes.get(node), context) !== undefined;
+  return assignments.every((assignment) => stopsInMs(context, assignment) <= 0 && !isHeld(assignment));
+}
 
-  return assignments.every((assignment) => {
-    const fenceS = fenceSecondsOf(context, assignment);
-    // The agent may have missed the last change of the assignment, or not have reported it.
-    const waitS = Math.max(stoppedAfterS(assignment), fenceS ?? 0) + (fenceS === undefined ? 0 : fenceMarginS);
-    const service = tables.services.get(assignment.service)?.record;
-    const isHeld = heldUntilMs(service, context.nodes.get(node), context) !== undefined;
-    return monotonicMs - absentSinceMs >= 1000 * waitS && !isHeld;
-  });
+/** Returns the time until an instance on an absent node must have stopped; Infinity if nothing stops it. */
+export function stopsInMs(context: CoreContext, assignment: Assignment): number {
+  const { memory, monotonicMs } = context.snapshot;
+  const fenceS = fenceSecondsOf(context, assignment);
+  // The agent may have missed the last change of the assignment, or not have reported it.
+  const waitS = Math.max(stoppedAfterS(assignment), fenceS ?? 0) + (fenceS === undefined ? 0 : fenceMarginS);
+  return (memory.absentSinceMs.get(assignment.node_id) ?? Infinity) + 1000 * waitS - monotonicMs;
+}
+
+/** Checks whether an instance writes to shared storage, and has asked that no successor runs beside it. */
+export function isExclusiveWriter(assignment: Assignment | undefined): boolean {
+  return assignment?.stop_after_s !== undefined && writesSharedStorage(assignment.run);
+}
+
+/**
+ * Checks whether a container on a failed node may still write to shared storage, and so must not be replaced. Without
+ * `stop_after_s`, a service accepts two writers if it has several replicas or `replace_after_s`.
+ */
+export function awaitsFence(context: CoreContext, instance: ServiceInstance, assignment: Assignment): boolean {
+  const { meta, services } = context.snapshot.tables;
+  const node = context.nodes.get(instance.node_id);
+  if (node.health !== 'failed' || !node.entry || !supportsFences(meta?.record)) return false;
+
+  const service = services.get(instance.service)?.record;
+  const isWriter = appAbilitiesOf(assignment)?.isContainer && !assignment.job && writesSharedStorage(assignment.run);
+  // Only a restore moves such data, and it has its own checks.
+  const hasLocalData = dataVolumes(assignment.run).length > 0 || (instance.written_volumes ?? []).length > 0;
+  if (!service || !isWriter || hasLocalData || replicasOf(service) === 0) return false;
+
+  if (assignment.stop_after_s !== undefined) return !isFenced(context, node.id, [assignment]);
+  return replicasOf(service) === 1 && !isGlobal(service) && service.disconnect?.replace_after_s === undefined;
 }
 
 /**

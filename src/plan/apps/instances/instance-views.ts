@@ -8,7 +8,7 @@ import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { Assignment, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { heldUntilMs } from '#plan/nodes/disconnect.ts';
+import { awaitsFence, heldUntilMs } from '#plan/nodes/disconnect.ts';
 import { lacksEngine } from '#plan/nodes/unfit.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { isSlow } from '#plan/core/observed-instance.ts';
@@ -31,6 +31,8 @@ export interface InstanceView {
   stranded: boolean;
   /** Until when its service waits for its failed node (wall clock, ms). */
   heldUntilMs: number | undefined;
+  /** Its node is failed, but it may still write to shared storage there. */
+  awaitsFence: boolean;
   /** Ready, or completed: both are what its service requests. */
   ready: boolean;
   /** Ready for at least min_ready_s, or completed. */
@@ -106,11 +108,12 @@ function viewInstance(
   const key = assignmentKeyOf(context, entry);
   const node = context.nodes.get(record.node_id);
   const heldUntil = heldUntilMs(service, node, context);
-  const failedWithNode = node.health === 'failed' && heldUntil === undefined;
+  const assignment = assigned?.get(key);
+  const mayStillWrite = assignment !== undefined && awaitsFence(context, record, assignment.record);
+  const failedWithNode = node.health === 'failed' && heldUntil === undefined && !mayStillWrite;
   const completed = record.state === 'completed' && !failedWithNode;
   const ready = completed || isReady(record, node);
   const slow = isSlow(record);
-  const assignment = assigned?.get(key);
   const restored = assignment?.record.restored_at !== undefined;
   const isSteady = minReadyMs === 0 || monotonicMs - (memory.readySinceMs.get(entry.key) ?? monotonicMs) >= minReadyMs;
   return {
@@ -127,6 +130,7 @@ function viewInstance(
     failedWithNode,
     stranded: isStranded(context.snapshot, node.entry?.record, assignment?.record, record),
     heldUntilMs: heldUntil,
+    awaitsFence: mayStillWrite,
     ready,
     available: completed || (ready && isSteady),
     mayServe: ready || (node.health === 'alive' && (slow || hasReason(record, 'node_lost'))),

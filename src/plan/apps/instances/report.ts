@@ -383,6 +383,7 @@ export interface InstanceFacts {
   /** Whether its container has volumes of its image, and those with data. */
   hasImageVolumes?: boolean;
   writtenVolumes?: readonly string[] | undefined;
+  fenceS?: number | undefined;
   copies?: CopyIds | undefined;
   databases?: InstanceReport['databases'];
   verify?: InstanceReport['verify'];
@@ -415,6 +416,8 @@ export function instanceAfter(
 
   if (facts.verify) next.verify = facts.verify;
   else delete next.verify;
+  if (facts.fenceS !== undefined) next.fence_s = facts.fenceS;
+  else delete next.fence_s;
   if (facts.copies) next.copies = facts.copies;
   if (facts.databases) next.databases = facts.databases;
   if (facts.hasImageVolumes) next.has_image_volumes = true;

@@ -8,6 +8,7 @@ import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/placement/node-usage.ts';
 import { endInstance, mayEnd } from '#plan/apps/services/ending.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
+import { isExclusiveWriter } from '#plan/nodes/disconnect.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { type ManagedService, rebalanceOf, requestFor } from './managed-service.ts';
 import { pullWait } from './pull-first.ts';
@@ -137,6 +138,11 @@ function retire(pass: Pass, { state, view }: Occupant, filler: InstanceView): vo
 function replace(pass: Pass, { number, occupants }: Slot): void {
   // A member that has lost its copy must not return with its node.
   for (const { cause, state, view } of occupants) if (state === 'dead' && isMember(view)) stop(pass, view, cause);
+
+  // A writer of shared storage must be deleted before its successor exists, or it would start again with its node.
+  const fenced = occupants.filter(({ state, view }) => state === 'dead' && isExclusiveWriter(view.assignment?.record));
+  for (const { cause, view } of fenced) stop(pass, view, cause);
+  if (fenced.length > 0) return;
 
   // The living instances stay until their successor may start.
   const living = occupants.filter(({ state }) => state !== 'dead');

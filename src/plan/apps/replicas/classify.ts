@@ -6,6 +6,7 @@ import { driverOfRun } from '#model/core/drivers.ts';
 import type { Assignment, DriverName, Node, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { haveFences, stopsInMs } from '#plan/nodes/disconnect.ts';
 import { isInDoubt } from '#plan/nodes/node-health.ts';
 import { lacksDriver, lacksImage, markedCopyOn, nodePolicyRefusal } from '#plan/placement/filters.ts';
 import { whyApart } from '#plan/placement/joins.ts';
@@ -53,6 +54,7 @@ export function classifyInstance(managed: ManagedService, view: InstanceView): C
   if (view.failedWithNode)
     return staysBound(managed, view, `${id} reboots`) ?? { state: 'dead', cause: `node ${id} is failed` };
   if (view.heldUntilMs !== undefined) return waitsForNode(managed, view, view.heldUntilMs);
+  if (view.awaitsFence) return waitsForFence(managed, view);
   if (health === 'lost') return waitsUntilFailed(managed, view);
   if (isInDoubt(view.node) || !node) return current;
   const outdated = whyOutdated(managed, view, node.record) ?? whyMemberEnds(managed, view);
@@ -83,6 +85,16 @@ function waitsForNode({ service }: ManagedService, view: InstanceView, untilMs: 
     explain('node_lost', { instance: view.id, node: view.node.id, replace_after_s: afterS }),
     untilMs,
   );
+}
+
+/** Keeps a writer of shared storage on a failed node: until its fence has killed it, or else for an operator. */
+function waitsForFence({ context }: ManagedService, view: InstanceView): Classified {
+  const about = { instance: view.id, node: view.node.id };
+  const assignment = view.assignment?.record;
+  if (!assignment || !haveFences(context, [assignment])) return blocked(view, explain('not_fenced', about));
+  const leftMs = stopsInMs(context, assignment);
+  const fencedAtMs = Number.isFinite(leftMs) ? context.snapshot.nowMs + leftMs : undefined;
+  return blocked(view, explain('waiting_for_fence', about), fencedAtMs);
 }
 
 function waitsUntilFailed({ context }: ManagedService, view: InstanceView): Classified {

@@ -207,8 +207,8 @@ function isComplete(
 ): boolean {
   const availableSlots = new Set<number>();
   const slotsOnLostNodes = new Set<number>();
-  for (const { available, failedWithNode, heldUntilMs, record } of running) {
-    if (heldUntilMs !== undefined && record.slot !== undefined) slotsOnLostNodes.add(record.slot);
+  for (const { available, awaitsFence, failedWithNode, heldUntilMs, record } of running) {
+    if ((heldUntilMs !== undefined || awaitsFence) && record.slot !== undefined) slotsOnLostNodes.add(record.slot);
     else if (record.revision === revision) {
       if (available && record.slot !== undefined) availableSlots.add(record.slot);
     } else if (!failedWithNode) return false;

@@ -3,6 +3,7 @@
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
+import { isExclusiveWriter } from '#plan/nodes/disconnect.ts';
 import { timestamp } from '#model/core/time.ts';
 import { claimedPortsOf } from '#model/network/ports.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
@@ -268,8 +269,10 @@ function waitsForPrevious(pass: Pass, slot: number, { ending }: Previous): boole
 /** Checks whether an instance may use the data that its successor needs: the two must never run at the same time. */
 export function sharesData(managed: ManagedService, view: InstanceView): boolean {
   const { run } = managed.decision.target.spec;
+  if (view.gone || view.failedWithNode) return false;
+  if (isExclusiveWriter(view.assignment?.record)) return true;
   // If the operator has released the data, an engine that does not respond delays nothing.
-  if (view.gone || view.failedWithNode || (view.stranded && !isBound(managed, view))) return false;
+  if (view.stranded && !isBound(managed, view)) return false;
   // An instance without an assignment is assumed to use the same volumes.
   const instanceRun = view.assignment?.record.run ?? run;
   // The volumes of its image are unknown until its agent has reported a container.

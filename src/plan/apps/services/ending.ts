@@ -52,6 +52,8 @@ export function deleteEnded(
   for (const view of instances) {
     const { assignment, gone, node, isEnding } = view;
     if (view.staysAsIs || !(gone || isEnding) || isKept(view)) continue;
+    // Without a fence, the wait would never end.
+    if (!gone && view.awaitsFence && view.record.fence_s !== undefined) continue;
     if (gone) deleteInstance(context, view, 'it has stopped');
     else if (node.health === 'failed') deleteInstance(context, view, `it was draining, and node ${node.id} is failed`);
     else if (neverHadAgent(node))

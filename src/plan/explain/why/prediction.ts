@@ -127,6 +127,10 @@ export function outlookText(
     case 'data_on_failed_node':
     case 'local_volume':
       return `${id} stays there with its volume`;
+    case 'not_fenced':
+      return `${id} stays there: it has no fence, and writes to a shared volume`;
+    case 'waiting_for_fence':
+      return `${id} is replaced once its fence must have killed it, if another node fits`;
     case 'node_lost': {
       const afterS = why.tables.services.get(service)?.record.disconnect?.replace_after_s;
       // Without a time of its own it waits until the node counts as failed.

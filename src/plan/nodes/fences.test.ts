@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
+import type { Service } from '#model/core/generated.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { recovering, RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
+
+const shared = { source: 'nas', target: '/nas', local: false };
+const stopping = { disconnect: { stop_after_s: 200 } };
+const writerOf = (more: Partial<Service> = {}, volume: object = {}): Service =>
+  serviceOf('db', { run: { image: 'app:1', volumes: [{ ...shared, ...volume }] }, ...more });
+
+/** Runs a service on n0, and loses that node. */
+function lose(service: Service, fenceS?: number): RestoringCluster {
+  const cluster = new RestoringCluster([service]);
+  for (const { record } of [...(cluster.tables.instances.get('db')?.values() ?? [])])
+    if (fenceS !== undefined) cluster.put('instance', { ...record, fence_s: fenceS }, 'db', record.instance_id);
+  cluster.die('n0');
+  cluster.wait(60);
+  assert.equal(cluster.node('n0')?.state, 'failed');
+  return cluster;
+}
+
+const reasonOf = (cluster: RestoringCluster): string | undefined => cluster.status('db')?.blocked[0]?.reason;
+
+test('a writer of shared storage is replaced once its fence has passed, and never has two assignments', () => {
+  // The agent has missed that stop_after_s was lowered.
+  const cluster = lose(writerOf(stopping), 400);
+  cluster.wait(340);
+  assert.deepEqual([cluster.placesOf(), reasonOf(cluster)], [['n0'], 'waiting_for_fence']);
+
+  // The successor does not become ready.
+  cluster.asleep.add('n1').add('n2');
+  cluster.wait(10);
+  assert.match(cluster.placesOf().join(), /^n[12]$/);
+});
+
+test('without a fence, the only writer stays until an operator deletes it', () => {
+  for (const service of [writerOf(), writerOf(stopping)]) {
+    const cluster = lose(service);
+    cluster.wait(3600);
+    assert.deepEqual([cluster.placesOf(), reasonOf(cluster)], [['n0'], 'not_fenced']);
+
+    for (const { record } of [...(cluster.tables.instances.get('db')?.values() ?? [])])
+      cluster.put('instance', { ...record, desired: 'draining' }, 'db', record.instance_id);
+    cluster.settle();
+    assert.match(cluster.placesOf().join(), /^n[12]$/);
+  }
+});
+
+test('readers, replicas that write at once, and a service with only replace_after_s need no fence', () => {
+  const services = [
+    writerOf({}, { read_only: true }),
+    writerOf({ replicas: 2 }),
+    writerOf({ disconnect: { replace_after_s: 40 } }),
+  ];
+  for (const service of services) assert.ok(!lose(service).placesOf().includes('n0'), JSON.stringify(service));
+});
+
+test('a writer whose node dies during an update has no successor before its fence has passed', () => {
+  const cluster = new RestoringCluster([writerOf(stopping)]);
+  for (const { record } of [...(cluster.tables.instances.get('db')?.values() ?? [])])
+    cluster.put('instance', { ...record, fence_s: 220, desired: 'draining' }, 'db', record.instance_id);
+  cluster.die('n0');
+  cluster.wait(200);
+  assert.deepEqual(cluster.placesOf(), []);
+  cluster.wait(100);
+  assert.match(cluster.placesOf().join(), /^n[12]$/);
+});
+
+test('with stop_after_s, a writer stops before its successor starts, in an update and in a drain', () => {
+  assert.equal(updateSettingsOf(writerOf({ ...stopping, update: { order: 'start-first' } })).order, 'stop-first');
+
+  const cluster = new RestoringCluster([writerOf(stopping)]);
+  cluster.asleep.add('n0');
+  cluster.put('node', { ...(cluster.node('n0') ?? assert.fail()), intent: 'draining' }, 'n0');
+  cluster.wait(5);
+  assert.deepEqual(cluster.placesOf(), []);
+  cluster.asleep.clear();
+  cluster.wait(5);
+  assert.match(cluster.placesOf().join(), /^n[12]$/);
+});
+
+test('recover waits for a fence, but not for a machine that still responds', () => {
+  const cluster = new RestoringCluster([withData('db', recovering)]);
+  for (const { record } of [...(cluster.tables.instances.get('db')?.values() ?? [])])
+    cluster.put('instance', { ...record, fence_s: 100 }, 'db', record.instance_id);
+  cluster.silentForMs.set('n0', 'answers');
+  cluster.die('n0');
+  cluster.wait(90);
+  assert.deepEqual(cluster.moves(), []);
+  cluster.wait(20);
+  assert.equal(cluster.moves()[0]?.phase, 'done');
+  assert.match(cluster.placesOf().join(), /^n[12]$/);
+});

@@ -120,7 +120,7 @@ const policy = section({
     items: {
       type: 'string',
       pattern:
-        '^((read|write|device)(:/.*)?|(volume|device_rule|gpu|user|unit)(:.+)?|capability(:(?!CAP_)[A-Z_]+)?|loopback(:[1-9][0-9]{0,4})?|unconfined(:(seccomp|apparmor|selinux|mounts))?|privileged|network|pid|ipc|metadata|process|wasi)$',
+        '^((read|write|device)(:/.*)?|(volume|mount|device_rule|gpu|user|unit)(:.+)?|capability(:(?!CAP_)[A-Z_]+)?|loopback(:[1-9][0-9]{0,4})?|unconfined(:(seccomp|apparmor|selinux|mounts))?|privileged|network|pid|ipc|metadata|process|wasi)$',
       maxLength: 1040,
       title: 'access as a grant spells it, such as write:/srv or capability:NET_ADMIN, or only its kind, such as gpu',
     },

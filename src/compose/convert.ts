@@ -24,6 +24,7 @@ import { ClusterVariables, overlay, type Variables } from './file/interpolate.ts
 import { type Files, Loader } from './file/load.ts';
 import { fieldsOf, itemsOf, type Part, textOf, withFields } from './file/part.ts';
 import { asHook, ownerOfHook, withPreStartJobs } from './hooks.ts';
+import { shareOf } from './network-volumes.ts';
 import { type ImageVolumes, withImpliedVolumes } from './implied-volumes.ts';
 import { withJoined } from './joins.ts';
 import { boundDirectoryOf, withConstraints } from './mounts.ts';
@@ -292,7 +293,7 @@ function reportTopLevel(model: Part, report: Report): void {
       for (const [key, option] of fieldsOf(part)) {
         const isUsual =
           ['name', 'external', 'enable_ipv6', 'internal'].includes(key) ||
-          (key === 'driver_opts' && boundDirectoryOf(part) !== undefined) ||
+          (key === 'driver_opts' && (boundDirectoryOf(part) ?? shareOf(part)) !== undefined) ||
           (key === 'driver' && ['local', 'bridge', 'default'].includes(textOf(option)));
         if (!isUsual && !key.startsWith('x-'))
           report('ignored', option, `${section}.${name}.${key}`, key === 'ipam' ? withoutSubnet : reason);

@@ -7,6 +7,7 @@ import { secretPathOf } from '#model/secrets/secrets.ts';
 import { unmountedPaths } from '#model/volumes/slot-volumes.ts';
 import { itemsOf, type Part, textOf } from './file/part.ts';
 import { ownerOfHook } from './hooks.ts';
+import { passwordsOf } from './network-volumes.ts';
 import { slotVolume, volumePrefix } from './mounts.ts';
 import type { Piece, Scope } from './scope.ts';
 
@@ -42,7 +43,8 @@ export function withImpliedVolumes(
   const { record, scope } = converted;
   const { volumes: _volumes, ...run } = record.run ?? {};
   const mounts = mountsOf(converted, all, declared, askers);
-  const { files, secrets, volumes } = mounts;
+  const { files, volumes } = mounts;
+  const secrets = [...mounts.secrets, ...passwordsOf(volumes, scope)];
 
   // A volume of the image gets a name if another service takes it: services run together only if their records name a
   // common volume.

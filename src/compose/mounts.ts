@@ -2,11 +2,13 @@
 import { relativePath } from '#model/core/path.ts';
 import type { Run } from '#model/core/generated.ts';
 import { shortened } from '#model/apps/unit-names.ts';
+import { isNetworkType } from '#model/volumes/network-volumes.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { parseMount } from './file/normalize.ts';
+import { shareOf, withoutPassword } from './network-volumes.ts';
 import { bytesOf, joinRuns, type Piece, type Project, type Rule, type Scope } from './scope.ts';
 import { bytesOfFile, isPrivate, privateFile } from './secrets.ts';
 
@@ -128,13 +130,17 @@ function namedVolume(name: string, item: Part, scope: Scope): Omit<Volume, 'targ
   const explicitName = textOf(keys.get('name')) || textOf(fieldsOf(keys.get('external')).get('name'));
   const isExternal = isOn(keys.get('external')) || fieldsOf(keys.get('external')).size > 0;
   const options = fieldsOf(keys.get('driver_opts'));
-  // The cluster creates only plain volumes: the operator creates the others.
+  const source = explicitName || (isExternal ? name : `${project.name}_${name}`);
+  const share = isExternal ? undefined : shareOf(found);
+  if (share) return { source, local: false, driver_opts: withoutPassword(share, source, scope) };
+
+  // The operator creates the volumes with other drivers and options.
   const isPlain = options.size === 0 && ['', 'local'].includes(textOf(keys.get('driver')));
   return {
-    source: explicitName || (isExternal ? name : `${project.name}_${name}`),
+    source,
     ...((isExternal || !isPlain) && { external: true }),
     // All machines see the data of a network file system.
-    ...(/^(nfs4?|cifs)$/.test(textOf(options.get('type'))) && { local: false }),
+    ...(isNetworkType(textOf(options.get('type'))) && { local: false }),
     ...diskOf(found, scope),
   };
 }

@@ -23,21 +23,25 @@ export function bytesOfFile({ base64, text }: FoundFile): Buffer | undefined {
   return base64 === undefined ? (text === undefined ? undefined : Buffer.from(text)) : Buffer.from(base64, 'base64');
 }
 
+type SecretKind = 'secret' | 'config' | 'file';
+
+/** Returns the name of a secret whose value the compose files give. */
+export function projectSecretName(kind: SecretKind, baseName: string, { project }: Scope): string {
+  if (project.isDeployment) return deploymentSecretName(kind, baseName);
+  // Without a deployment, a user creates it.
+  return kind === 'secret' ? baseName : `${kind}.${baseName}`;
+}
+
 /** Adds a secret to the project, and returns its name. */
-function addProjectSecret(
-  kind: 'secret' | 'config' | 'file',
+export function addProjectSecret(
+  kind: SecretKind,
   baseName: string,
   value: Buffer,
   path: string | undefined,
-  { project }: Scope,
+  scope: Scope,
 ): string {
-  // Without a deployment, a user creates it.
-  const name = project.isDeployment
-    ? deploymentSecretName(kind, baseName)
-    : kind === 'secret'
-      ? baseName
-      : `${kind}.${baseName}`;
-  project.secrets.set(name, { name, value, ...(path !== undefined && { path }) });
+  const name = projectSecretName(kind, baseName, scope);
+  scope.project.secrets.set(name, { name, value, ...(path !== undefined && { path }) });
   return name;
 }
 

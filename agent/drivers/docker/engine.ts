@@ -38,6 +38,7 @@ import { GivenNames } from './given-names.ts';
 import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
+import { NetworkVolumes } from './network-volumes.ts';
 import { ContainerMounts, withoutDeleted, writtenBy } from './mounts.ts';
 import { DockerNetworks, type NetworkOptions } from './networks.ts';
 import { DockerBuilder } from './builder.ts';
@@ -169,6 +170,7 @@ export class DockerEngine implements ContainerEngine {
   readonly #configFiles: ConfigFiles;
   readonly #mounts: ContainerMounts;
   readonly #targets: MountTargets;
+  readonly #networkVolumes: NetworkVolumes;
   readonly #fills: VolumeFills;
   readonly #names: GivenNames;
   readonly #dataRoot: DataRoot;
@@ -228,6 +230,7 @@ export class DockerEngine implements ContainerEngine {
       host: async () => (await this.#machineFacts()).Name,
     });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
+    this.#networkVolumes = new NetworkVolumes(this.#changeClient, options);
     this.#names = new GivenNames(this.#changeClient, this.#log);
     this.#dataRoot = new DataRoot(this.#queryClient);
     this.foreign = new ForeignDataFinder(this.#changeClient, options);
@@ -461,6 +464,13 @@ export class DockerEngine implements ContainerEngine {
         next: 'Set run.image',
       });
     const secretEnv = await readSecretEnv(spec, diskFiles, this.#options.ceiling);
+    const { image } = spec;
+    return this.#networkVolumes.provide(spec, secretEnv, (provided, appEnv) =>
+      this.#createWithVolumes({ ...provided, image }, appEnv),
+    );
+  }
+
+  async #createWithVolumes(spec: UnitSpec & { image: string }, secretEnv: Record<string, string>): Promise<string> {
     const imageConfig = await this.images.configOf(spec.image);
     checkInherited(spec.image, imageConfig);
     const fullSpec = { ...spec, volumes: [...spec.volumes, ...imageVolumesOf(spec, imageConfig)] };
@@ -835,6 +845,9 @@ export class DockerEngine implements ContainerEngine {
     this.#ours.delete(id);
     await this.#names.release(id);
     await this.#removeEtcCopies();
+    await this.#networkVolumes
+      .removeUnused()
+      .catch((err: unknown) => this.#log.warn({ err }, 'could not delete the network volumes of removed containers'));
   }
 
   /**

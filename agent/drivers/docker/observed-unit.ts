@@ -1,5 +1,6 @@
 // Converts the engine's description of a container to a Unit. Pure.
 import type Docker from 'dockerode';
+import { withoutPassword } from '#agent/drivers/docker/api/errors.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { maxStartIntervalS } from '#plan/apps/health/container-check.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
@@ -112,7 +113,7 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
       ? { exitCode: found.State.ExitCode, oomKills: Math.max(oomKills, found.State.OOMKilled ? 1 : 0) }
       : {}),
     ...(state === 'running' && oomKills > 0 && { oomKills }),
-    ...(found.State.Error ? { error: found.State.Error } : {}),
+    ...(found.State.Error ? { error: withoutPassword(found.State.Error) } : {}),
     ...(state === 'running' && found.State.Pid > 0 ? { pid: found.State.Pid } : {}),
     ...(address === undefined ? {} : { address }),
     ...(found.HostConfig.NetworkMode === 'host' && { hasHostNetwork: true as const }),

@@ -18,6 +18,7 @@ import { identityBeside, replaceIfMissing } from '#agent/volumes/find-copy.ts';
 import { anyCopy } from '#plan/volumes/copy-ids.ts';
 import { boundTo, labelsOf, volumeLabelsOf } from './container-spec.ts';
 import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
+import { isNetworkVolume } from './network-volumes.ts';
 import { checkPlace, checkPool, createPlace, type Place, poolPathOf, Pools, removePlace } from './pools.ts';
 
 const poolLabel = 'photoncloud.pool';
@@ -190,6 +191,9 @@ export class DockerVolumes implements VolumeStore {
    */
   async checkUse(name: string, isExternal: boolean): Promise<string | undefined> {
     const found = await this.#inspect(name);
+    // In place of a deleted volume, the engine creates one on its own disk.
+    if (isNetworkVolume(name) && (!found || isPlain(found)))
+      throw new PhotonError('unit_broken', `the network volume ${name} was deleted`);
     if (isExternal && !found)
       throw new PhotonError('process_failed', `the external volume ${name} does not exist on this node`, {
         next: `Create it there with docker volume create ${name}, or choose its node with placement`,

@@ -187,6 +187,7 @@ function resolveVolume(volume: NonNullable<t.Run['volumes']>[number]): Volume {
     read_only: volume.read_only ?? false,
     local: volume.local === false ? false : undefined,
     external: volume.external || undefined,
+    driver_opts: volume.driver_opts,
     must_exist: volume.must_exist || undefined,
     relabel: volume.relabel || undefined,
     file: volume.file || undefined,

@@ -86,7 +86,7 @@ export type DamagedSnapshots = {
   repository: RepositoryPath;
 }[];
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`. `port:PORT`: a route leads to a TCP port that the service does not declare. `port:PORT/udp`: a route leads to a UDP port.
+ * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `mount:SHARE`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`. `port:PORT`: a route leads to a TCP port that the service does not declare. `port:PORT/udp`: a route leads to a UDP port.
  *
  * @maxItems 512
  *
@@ -1145,6 +1145,27 @@ export interface Run {
      * Whether the named volume already exists on the node, and was not created by the cluster. Needs a grant.
      */
     external?: boolean;
+    /**
+     * A share of NFS or CIFS, which the engine mounts on whichever node runs the instance; `source` only names it. Needs `local: false`, and a grant for exactly these options.
+     */
+    driver_opts?: {
+      /**
+       * The file system.
+       */
+      type: 'nfs' | 'nfs4' | 'cifs';
+      /**
+       * The share, such as `:/export/films` for NFS, or `//nas/films` for CIFS.
+       */
+      device: string;
+      /**
+       * Mount options with commas between them, such as `addr=10.0.0.5,nfsvers=4`. No password.
+       */
+      o?: string;
+      /**
+       * The `env` of the entry of `run.secrets` that has the password for CIFS. The app does not get this environment variable.
+       */
+      password_env?: string;
+    };
     /**
      * The instance waits if the path is missing. Otherwise the agent creates it as a directory, for a container.
      */

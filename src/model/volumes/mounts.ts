@@ -62,10 +62,12 @@ export function shareableVolumes(run: Pick<t.Run, 'volumes'> | undefined): strin
 }
 
 /**
- * Returns the volumes on the node itself: all but shared paths. Without a volume driver, the engine creates named
+ * Returns the volumes on the node itself: all but shared paths and network volumes. The engine creates other named
  * volumes on the node.
  */
 export function mountedVolumes(run: Pick<t.Run, 'volumes'> | undefined): string[] {
-  const here = (run?.volumes ?? []).filter(({ local, source }) => local !== false || !source.startsWith('/'));
+  const here = (run?.volumes ?? []).filter(
+    ({ driver_opts: share, local, source }) => !share && (local !== false || !source.startsWith('/')),
+  );
   return [...new Set(here.map(({ source }) => source))];
 }

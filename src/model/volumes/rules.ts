@@ -1,5 +1,6 @@
 // Rules for each entry of `run.volumes`.
 import { dataVolumes, replicatedVolumeOf, slotSuffix } from './mounts.ts';
+import { whyUnsafeOptions } from './network-volumes.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { isRuntimePath } from '#model/core/path.ts';
@@ -24,10 +25,14 @@ export function checkVolumes(run: Run, refuse: Refuse): void {
       );
     if (volume.external && volume.source.startsWith('/'))
       refuse(`$.run.volumes[${at}].external`, true, 'external', 'is for named volumes; leave it out for a path');
+    checkNetworkVolume(run, volume, `$.run.volumes[${at}].driver_opts`, refuse);
     if (volume.relabel && !(volume.source.startsWith('/') && abilitiesOf(run).isContainer))
       refuse(`$.run.volumes[${at}].relabel`, volume.relabel, 'relabel', 'is for a path in a container; leave it out');
     for (const field of ['content', 'file', 'per_slot', 'pool', 'size_bytes'] as const)
-      if (volume[field] && (volume.external || (volume.source.startsWith('/') && field !== 'file')))
+      if (
+        volume[field] &&
+        (volume.external || volume.driver_opts || (volume.source.startsWith('/') && field !== 'file'))
+      )
         refuse(`$.run.volumes[${at}].${field}`, volume[field], field, "is for the cluster's own volumes; leave it out");
     // Otherwise a deployer could prepare the volume that a later deployment of an operator will use.
     const [, hash] = /^[^/]*\.sha-([0-9a-f]{32})$/.exec(volume.source) ?? [];
@@ -54,6 +59,24 @@ export function checkVolumes(run: Run, refuse: Refuse): void {
       `must be an absolute path or the name of a volume; found ${show(volume.source)}`,
     );
   }
+}
+
+/** Refuses the `driver_opts` of a volume if they are unsafe, or contradict its other fields. No message has a value. */
+function checkNetworkVolume(run: Run, volume: NonNullable<Run['volumes']>[number], path: string, refuse: Refuse): void {
+  if (!volume.driver_opts) return;
+  const { o: options, password_env: passwordEnv } = volume.driver_opts;
+  if (volume.local !== false || volume.external || volume.source.startsWith('/') || !abilitiesOf(run).isContainer)
+    refuse(
+      path,
+      undefined,
+      'driver_opts',
+      'is for a named volume of a container, with local: false and without external',
+    );
+
+  const problem = whyUnsafeOptions(options);
+  if (problem !== undefined) refuse(`${path}.o`, undefined, 'driver_opts', problem);
+  if (passwordEnv !== undefined && !run.secrets?.some(({ env }) => env === passwordEnv))
+    refuse(`${path}.password_env`, undefined, 'driver_opts', 'must be the env of an entry of run.secrets');
 }
 
 /**

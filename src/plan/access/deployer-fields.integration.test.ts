@@ -22,7 +22,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   service: {
     access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases fixed_addresses
-      run.external_networks.name
+      run.external_networks.name run.volumes.driver_opts.type run.volumes.driver_opts.device run.volumes.driver_opts.o
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen routes.port run.image_volumes
       routes.protocol
       run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
@@ -30,7 +30,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.digest run.pinned_image run.build.script run.args run.env run.unset_env run.volumes.target run.volumes.local run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.restart_policy
-      run.volumes.replicated run.volumes.previous_content
+      run.volumes.replicated run.volumes.previous_content run.volumes.driver_opts.password_env
       run.volumes.pool run.volumes.size_bytes
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
       run.secrets.gid run.secrets.on_change run.secrets.signal run.secrets.variables
@@ -142,6 +142,8 @@ function pathsOf(schema: Schema, path = ''): string[] {
 function sampleOf(given: Schema, variant: number, changed: string | undefined, path = ''): unknown {
   const schema = resolveSchema(given);
   if (schema.items) return [sampleOf(schema.items, variant, changed, path)];
+  // It would hide the other fields of a volume.
+  if (path === 'run.volumes.driver_opts' && variant % 5 > 0) return undefined;
   const fields = fieldsOf(schema);
   if (fields) {
     const values = fields.map(([name, part]) => [

@@ -132,7 +132,7 @@ export function specForLoad(
   scratch: ReadonlyMap<string, string>,
 ): UnitSpec {
   const volumes = described.volumes.flatMap((volume) => {
-    const { content: _content, isExternal: _external, ...plain } = volume;
+    const { content: _content, driverOpts: _share, isExternal: _external, ...plain } = volume;
     const scratchSource = scratch.get(volume.source);
     if (scratchSource !== undefined) return [{ ...plain, source: scratchSource }];
     return volume.readOnly ? [volume] : [];

@@ -1,6 +1,7 @@
 // Containers and processes that belong to an agent: how an engine creates and reports them. Plain data.
 import type { ContainerOptions } from '#model/apps/run.ts';
 import type { Publication, Run } from '#model/core/generated.ts';
+import type { DriverOpts } from '#model/volumes/network-volumes.ts';
 
 /** Docker's own DNS server listens at this address in each container. */
 export const dockerDns = '127.0.0.11';
@@ -130,6 +131,8 @@ interface UnitVolume {
   readOnly: boolean;
   /** A named volume that the cluster did not create. */
   isExternal?: boolean;
+  /** For a share of NFS or CIFS. */
+  driverOpts?: DriverOpts;
   mustExist?: boolean;
   /** For a path, with SELinux. */
   relabel?: 'shared' | 'private';

@@ -107,6 +107,11 @@ function partsOf(access: string): [string, string] {
         `the Docker volume ${value}, which the cluster did not create`,
         'uses its data, or the directory to which it is bound',
       ];
+    case 'mount':
+      return [
+        `the network share ${value}`,
+        "the machine's kernel mounts it, so the app uses all files that its server gives to the machine",
+      ];
     case 'docker_network':
       return [
         `the Docker network ${value}, which the cluster did not create`,

@@ -24,12 +24,17 @@ export const harmlessFiles: readonly string[] = [
 /** Returns the host access that a run spec needs, sorted; empty if it is confined. */
 export function hostAccessOf(run: Run): string[] {
   const { devices = [], env_file: envFile, gpus = [], network, pid, privileged, sandbox, user } = run;
-  const volumes = (run.volumes ?? []).flatMap(({ external, read_only: isReadOnly, relabel, source }) => {
-    if (!source.startsWith('/')) return external ? [`volume:${source}`] : [];
-    if (!isReadOnly) return [`write:${normalizePath(source)}`];
-    if (relabel) return [`read:${normalizePath(source)}`, `relabel:${normalizePath(source)}`];
-    return harmlessFiles.includes(source) ? [] : [`read:${normalizePath(source)}`];
-  });
+  const volumes = (run.volumes ?? []).flatMap(
+    ({ driver_opts: share, external, read_only: isReadOnly, relabel, source }) => {
+      // The device has no comma, so no other share has this spelling.
+      if (share)
+        return [`mount:${share.type},${isReadOnly ? 'ro' : 'rw'},${[share.device, share.o ?? []].flat().join()}`];
+      if (!source.startsWith('/')) return external ? [`volume:${source}`] : [];
+      if (!isReadOnly) return [`write:${normalizePath(source)}`];
+      if (relabel) return [`read:${normalizePath(source)}`, `relabel:${normalizePath(source)}`];
+      return harmlessFiles.includes(source) ? [] : [`read:${normalizePath(source)}`];
+    },
+  );
   const registryPort = run.image === undefined ? undefined : loopbackPortOf(registryHostOf(run.image));
   const access = [
     ...volumes,

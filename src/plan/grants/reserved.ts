@@ -119,7 +119,9 @@ function reservedName(volume: string): string {
 
 /** Returns the cluster's volumes that a run spec mounts, as a grant names them. */
 export function clusterVolumesOf({ image_volumes: prefix, volumes = [] }: Run): string[] {
-  const named = volumes.flatMap(({ external, source }) => (external || source.startsWith('/') ? [] : [source]));
+  const named = volumes.flatMap(({ driver_opts: share, external, source }) =>
+    external || share || source.startsWith('/') ? [] : [source],
+  );
   return [...new Set([...named, ...(prefix === undefined ? [] : [volumeAt(prefix, '/')])].map(reservedName))];
 }
 

@@ -31,8 +31,8 @@ interface Mounting {
 
 /** Returns the cluster's named volumes that an instance mounts, without those of its image. */
 export function namedVolumesOf({ run, slot }: Mounting): string[] {
-  return (runOfSlot(run, slot)?.volumes ?? []).flatMap(({ external, source }) =>
-    external || source.startsWith('/') ? [] : source,
+  return (runOfSlot(run, slot)?.volumes ?? []).flatMap(({ driver_opts: share, external, source }) =>
+    external || share || source.startsWith('/') ? [] : source,
   );
 }
 

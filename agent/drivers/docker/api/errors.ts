@@ -41,6 +41,11 @@ export function messageOf(thrown: unknown): string {
   return (failure.message ?? String(thrown)).replace(/^\(HTTP code \d+\) [^-]* - /, '').trim();
 }
 
+/** Hides the password in an engine's message about a failed mount. It has no comma, and a colon precedes the cause. */
+export function withoutPassword(message: string): string {
+  return message.replace(/password=[^,]*?(?=,|: [a-z ]+$|$)/, 'password=***');
+}
+
 /** Checks whether the engine has refused the API version of a request. */
 export function isVersionRefused(thrown: unknown): boolean {
   return statusOf(thrown) === 400 && /client version \S+ is too (old|new)/.test(messageOf(thrown));
@@ -273,6 +278,11 @@ export function engineError(thrown: unknown, doing: string, known: ErrorFacts = 
         next: nextStep('engine_unreachable'),
       },
     );
+  // Without its cause, which has the password too.
+  if (/(failed to|error while) mount(ing)? (local )?volume|mounting volume /.test(engineMessage))
+    return new PhotonError('process_failed', `could not ${doing}: ${withoutPassword(engineMessage)}`, {
+      next: 'Check the options of the volume, and that its server or disk is available to this node; the agent retries',
+    });
   for (const [pattern, code, advice] of meanings) {
     if (!pattern.test(engineMessage)) continue;
     const facts = {

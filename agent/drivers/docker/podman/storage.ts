@@ -1,5 +1,6 @@
 // Podman's images and volumes, as Docker describes them.
 import type Docker from 'dockerode';
+import { isNetworkType } from '#model/volumes/network-volumes.ts';
 import { fullReference, referenceOf } from '#plan/images/reference.ts';
 import { type Apis, failure, type Request } from './requests.ts';
 import type { PodmanImage } from './spec.ts';
@@ -65,8 +66,13 @@ export function createVolume(
   { docker }: Apis,
   { DriverOpts: options = {}, ...volume }: Docker.VolumeCreateOptions,
 ): Promise<unknown> {
-  const o = [options['o'] ?? [], ownedByRoot].flat().join();
-  return docker({ method: 'POST', path: '/volumes/create', options: { ...volume, DriverOpts: { ...options, o } } });
+  // A share has its own owners, and NFS refuses this option.
+  const owner = isNetworkType(options['type']) ? {} : { o: [options['o'] ?? [], ownedByRoot].flat().join() };
+  return docker({
+    method: 'POST',
+    path: '/volumes/create',
+    options: { ...volume, DriverOpts: { ...options, ...owner } },
+  });
 }
 
 /** Returns the volume without the option that `createVolume` adds. */

@@ -469,6 +469,7 @@ export function volumesOf(
   return runOfSlot(run, slot).volumes.map(
     ({
       content,
+      driver_opts: driverOpts,
       external,
       file,
       must_exist: mustExist,
@@ -484,6 +485,7 @@ export function volumesOf(
       target,
       readOnly,
       ...(external && { isExternal: true }),
+      ...(driverOpts && { driverOpts }),
       ...(mustExist && { mustExist }),
       ...(relabel && { relabel }),
       ...(file && !source.startsWith('/') && { isFile: true }),

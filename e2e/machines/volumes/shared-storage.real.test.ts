@@ -1,12 +1,14 @@
-// Fences on booted machines that share a directory: a writer starts elsewhere only after its machine has killed it.
+// Shared storage on booted machines: the fences of writers in a common directory, and what an agent asks of Docker for
+// NFS and CIFS. No file server responds here: e2e/vm/nfs.real.test.ts has a real mount.
 import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#testing/cluster.ts';
 import { createDisk, type Disk } from '#testing/disk.ts';
-import { readRecord, revokeLease } from '#testing/records.ts';
+import { readRecord, readStore, revokeLease } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
+import { installPorts } from '#model/install/installation.ts';
 import { formatVersion } from '#model/store/format.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
@@ -21,12 +23,11 @@ let disk: Disk;
 
 /** A service that keeps appending the name of its node to a shared file. */
 function writerOf(name: string, fields: Manifest = {}): Manifest {
-  const command = ['sh', '-c', `while :; do echo "$PHOTONCLOUD_NODE" >>/shared/${name}; usleep 200000; done`];
+  const command = ['sh', '-c', `while :; do echo "$PHOTONCLOUD_NODE" >>/shared/${name}; sleep 0.2; done`];
   const volumes = [{ source: '/srv/shared', target: '/shared', local: false }];
   return {
     name,
     mesh_mode: 'none',
-    drain_s: 1,
     run: { image: busyboxImage, command, volumes, stop_timeout_s: 1 },
     ...fields,
   };
@@ -77,7 +78,7 @@ test('a restart, a crash and an upgrade of the agent kill no container', async (
 
   await second.must('systemctl restart photoncloud-agent');
   await second.must('systemctl kill --kill-whom=main --signal=KILL photoncloud-agent');
-  await second.waitFor('the agent', () => second.must('systemctl is-active photoncloud-agent'));
+  await second.waitFor('the agent', () => second.must(`curl -fsS 127.0.0.1:${installPorts.agentHealth}/readyz`));
   const dueS = Number(await second.must("sed -n 's/^due_s=//p' /run/photoncloud-deadlines/fence.fenced.*.deadline"));
   assert.match(await second.must('dpkg --install /srv/99.0.0.deb'), /99.0.0 is ready/);
 
@@ -123,4 +124,67 @@ test('a drain stops a fenced writer before its successor starts', async () => {
   await waitFor('the successor', async () => (await writersOf('fenced')).length > 2);
   await untilMoreLines('fenced');
   assert.deepEqual(await writersOf('fenced'), [second.name, first.name, second.name]);
+});
+
+/** Deploys a stack whose app mounts a share. */
+async function deployShare(stack: string, options: object, flags: string) {
+  const app = {
+    image: busyboxImage,
+    command: ['sleep', '86400'],
+    volumes: ['nas:/nas'],
+    'x-photoncloud': { update: { auto_rollback: false } },
+  };
+  const compose = { services: { app }, volumes: { nas: { driver_opts: options } } };
+  await first.write(`/srv/${stack}/compose.yaml`, JSON.stringify(compose));
+  return first.run(`cd /srv/${stack}; photoncloud-ctl stack deploy ${stack} --detach ${flags} 2>&1`);
+}
+
+const listShares = (): Promise<string> => second.must('docker volume ls -q --filter label=photoncloud.network-volume');
+
+/** Waits until `why` has the failed mount of a stack's container, and returns that container and its share's options. */
+async function untilMountFails(stack: string): Promise<{ container: string; options: unknown }> {
+  await waitFor(`the mount of ${stack} to fail`, async () => {
+    assert.match((await cluster.admin.ctl(['why', `${stack}-app`])).stdout, /failed\s+to\s+mount/);
+    return true;
+  });
+  const container = await second.must(
+    `docker inspect $(docker ps -aq --filter label=photoncloud.service=${stack}-app)`,
+  );
+  const [volume] = /photoncloud-share-[\w.-]+/.exec(container) ?? assert.fail(container);
+  const options = await second.must(`docker volume inspect --format '{{json .Options}}' ${volume}`);
+  return { container, options: JSON.parse(options) };
+}
+
+test('with a grant, a node creates the volume of an NFS share, and its app never starts on the local disk', async () => {
+  await mustCtl(cluster, 'node', 'cordon', first.name);
+  const share = { type: 'nfs', device: ':/films', o: `addr=${first.ip},nfsvers=4` };
+  const refused = await deployShare('films', share, '');
+  assert.notEqual(refused.code, 0);
+  assert.match(refused.stdout, /nfs,rw,:\/films/);
+  assert.equal(await listShares(), '');
+
+  const { code, stdout } = await deployShare('films', share, '--allow-host-access');
+  assert.equal(code, 0, stdout);
+  const { container, options } = await untilMountFails('films');
+  assert.deepEqual(options, share);
+  assert.match(container, /"Running": false/);
+});
+
+test('only the volume gets the password of a CIFS share', async () => {
+  const share = { type: 'cifs', device: `//${first.ip}/music`, o: 'username=tv,password=hunter 2' };
+  const { code, stdout } = await deployShare('music', share, '--allow-host-access');
+  assert.equal(code, 0, stdout);
+  const { container, options } = await untilMountFails('music');
+  assert.deepEqual(options, share);
+
+  const [{ Config: config }] = JSON.parse(container) as [{ Config: object }];
+  const records = [...(await readStore(cluster, '')).records.values()];
+  const journal = await second.must('journalctl --unit photoncloud-agent');
+  assert.deepEqual(JSON.stringify([config, records, journal, stdout]).match(/.{0,100}hunter/g), null);
+});
+
+test('the volumes of shares are deleted with their containers', async () => {
+  assert.notEqual(await listShares(), '');
+  for (const stack of ['films', 'music']) await mustCtl(cluster, 'stack', 'delete', stack, '--yes');
+  await waitFor('the deletion', async () => (await listShares()) === '');
 });

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
-import { longLeaseS, setTimings } from '#testing/cluster.ts';
+import { failNodes } from '#testing/cluster.ts';
 import { createDisk, type Disk } from '#testing/disk.ts';
-import { readRecord, readStore, revokeLease } from '#testing/records.ts';
+import { readStore } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import { installPorts } from '#model/install/installation.ts';
@@ -27,7 +27,9 @@ function writerOf(name: string, fields: Manifest = {}): Manifest {
   const volumes = [{ source: '/srv/shared', target: '/shared', local: false }];
   return {
     name,
-    mesh_mode: 'none',
+    protocol: 'tcp',
+    ports: {},
+    health: { type: 'none' },
     run: { image: busyboxImage, command, volumes, stop_timeout_s: 1 },
     ...fields,
   };
@@ -93,10 +95,7 @@ test('if the agent and Docker hang, the machine kills only the writer that asked
     printf '[Service]\\nWatchdogSec=0\\nRestart=no\\n' >photoncloud-agent.service.d/hang.conf
     systemctl daemon-reload; systemctl restart photoncloud-agent`);
   await second.must('systemctl kill --kill-whom=main --signal=STOP photoncloud-agent docker containerd');
-  await revokeLease(cluster, `liveness/${second.name}`);
-  await setTimings(cluster.admin.ctl, { lease_s: 2, node_grace_s: 0 });
-  await waitFor('the failure', async () => (await readRecord(cluster, `nodes/${second.name}`))?.['state'] === 'failed');
-  await setTimings(cluster.admin.ctl, { lease_s: longLeaseS, node_grace_s: 30 });
+  await failNodes(cluster, cluster.admin.ctl, [second.name]);
 
   await waitFor('the successor', async () => (await writersOf('fenced')).includes(first.name));
   await untilMoreLines('fenced');

@@ -6,7 +6,7 @@
 import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { dataVolumes, writesSharedStorage } from '#model/volumes/mounts.ts';
 import { drainSecondsOf, isGlobal, replicasOf } from '#model/apps/defaults.ts';
-import { appAbilitiesOf } from '#model/core/drivers.ts';
+import { abilitiesOf, appAbilitiesOf } from '#model/core/drivers.ts';
 import { oldestFormat } from '#model/store/format.ts';
 import { resolveRun, runOf } from '#model/apps/run.ts';
 import type { Assignment, ClusterMeta, Service, ServiceInstance } from '#model/core/generated.ts';
@@ -104,9 +104,15 @@ export function isExclusiveWriter(assignment: Assignment | undefined): boolean {
 }
 
 /**
- * Checks whether a container on a failed node may still write to shared storage, and so must not be replaced. Without
- * `stop_after_s`, a service accepts two writers if it has several replicas or `replace_after_s`.
+ * Checks whether a service's only replica writes to shared storage. With several replicas, or with `replace_after_s`,
+ * a service accepts two writers at once.
  */
+export function hasSoleWriter(service: Service): boolean {
+  const isAlone = replicasOf(service) === 1 && !isGlobal(service) && service.disconnect?.replace_after_s === undefined;
+  return isAlone && writesSharedStorage(service.run);
+}
+
+/** Checks whether a container on a failed node may still write to shared storage, and so must not be replaced. */
 export function awaitsFence(context: CoreContext, instance: ServiceInstance, assignment: Assignment): boolean {
   const { meta, services } = context.snapshot.tables;
   const node = context.nodes.get(instance.node_id);
@@ -116,10 +122,10 @@ export function awaitsFence(context: CoreContext, instance: ServiceInstance, ass
   const isWriter = appAbilitiesOf(assignment)?.isContainer && !assignment.job && writesSharedStorage(assignment.run);
   // Only a restore moves such data, and it has its own checks.
   const hasLocalData = dataVolumes(assignment.run).length > 0 || (instance.written_volumes ?? []).length > 0;
-  if (!service || !isWriter || hasLocalData || replicasOf(service) === 0) return false;
+  if (!service || !isWriter || hasLocalData) return false;
 
-  if (assignment.stop_after_s !== undefined) return !isFenced(context, node.id, [assignment]);
-  return replicasOf(service) === 1 && !isGlobal(service) && service.disconnect?.replace_after_s === undefined;
+  if (haveFences(context, [assignment])) return !isFenced(context, node.id, [assignment]);
+  return replicasOf(service) > 0 && (isExclusiveWriter(assignment) || hasSoleWriter(service));
 }
 
 /**
@@ -132,6 +138,8 @@ export function duplicateInstancesWarning(service: Service, nodeGraceS: number):
   const run = runOf(service);
   // Data binds an instance to its node, so no timer replaces it. `recover` waits for the stop itself.
   if (stopS === undefined || !run || dataVolumes(run).length > 0) return undefined;
+  // Its replacement waits for the fence.
+  if (writesSharedStorage(run) && abilitiesOf(run).isContainer) return undefined;
   const replacementStartsS = Math.max(replaceS ?? 0, nodeGraceS);
   const preStopS = service.pre_stop ? (service.pre_stop.timeout_s ?? 10) : 0;
   const drainS = calledProtocolOf(service) === undefined && !hasEveryPort(service) ? 0 : drainSecondsOf(service);

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { recovering, RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 
@@ -10,11 +12,15 @@ const stopping = { disconnect: { stop_after_s: 200 } };
 const writerOf = (more: Partial<Service> = {}, volume: object = {}): Service =>
   serviceOf('db', { run: { image: 'app:1', volumes: [{ ...shared, ...volume }] }, ...more });
 
+function changeInstances(cluster: RestoringCluster, change: Partial<ServiceInstance>): void {
+  const instances = [...(cluster.tables.instances.get('db')?.values() ?? [])];
+  for (const { record } of instances) cluster.put('instance', { ...record, ...change }, 'db', record.instance_id);
+}
+
 /** Runs a service on n0, and loses that node. */
 function lose(service: Service, fenceS?: number): RestoringCluster {
   const cluster = new RestoringCluster([service]);
-  for (const { record } of [...(cluster.tables.instances.get('db')?.values() ?? [])])
-    if (fenceS !== undefined) cluster.put('instance', { ...record, fence_s: fenceS }, 'db', record.instance_id);
+  if (fenceS !== undefined) changeInstances(cluster, { fence_s: fenceS });
   cluster.die('n0');
   cluster.wait(60);
   assert.equal(cluster.node('n0')?.state, 'failed');
@@ -41,8 +47,7 @@ test('without a fence, the only writer stays until an operator deletes it', () =
     cluster.wait(3600);
     assert.deepEqual([cluster.placesOf(), reasonOf(cluster)], [['n0'], 'not_fenced']);
 
-    for (const { record } of [...(cluster.tables.instances.get('db')?.values() ?? [])])
-      cluster.put('instance', { ...record, desired: 'draining' }, 'db', record.instance_id);
+    changeInstances(cluster, { desired: 'draining' });
     cluster.settle();
     assert.match(cluster.placesOf().join(), /^n[12]$/);
   }
@@ -59,8 +64,7 @@ test('readers, replicas that write at once, and a service with only replace_afte
 
 test('a writer whose node dies during an update has no successor before its fence has passed', () => {
   const cluster = new RestoringCluster([writerOf(stopping)]);
-  for (const { record } of [...(cluster.tables.instances.get('db')?.values() ?? [])])
-    cluster.put('instance', { ...record, fence_s: 220, desired: 'draining' }, 'db', record.instance_id);
+  changeInstances(cluster, { fence_s: 220, desired: 'draining' });
   cluster.die('n0');
   cluster.wait(200);
   assert.deepEqual(cluster.placesOf(), []);
@@ -83,8 +87,7 @@ test('with stop_after_s, a writer stops before its successor starts, in an updat
 
 test('recover waits for a fence, but not for a machine that still responds', () => {
   const cluster = new RestoringCluster([withData('db', recovering)]);
-  for (const { record } of [...(cluster.tables.instances.get('db')?.values() ?? [])])
-    cluster.put('instance', { ...record, fence_s: 100 }, 'db', record.instance_id);
+  changeInstances(cluster, { fence_s: 100 });
   cluster.silentForMs.set('n0', 'answers');
   cluster.die('n0');
   cluster.wait(90);
@@ -92,4 +95,15 @@ test('recover waits for a fence, but not for a machine that still responds', () 
   cluster.wait(20);
   assert.equal(cluster.moves()[0]?.phase, 'done');
   assert.match(cluster.placesOf().join(), /^n[12]$/);
+});
+
+test('the only writer stays on a node whose Docker does not respond, and a reader moves', () => {
+  for (const isReader of [false, true]) {
+    const cluster = new RestoringCluster([writerOf({}, { read_only: isReader })]);
+    const hung = explain('engine_unreachable', { problem: 'it hangs', driver: 'docker' });
+    const conditions = [{ type: 'engine_unreachable', ...hung, since: timestamp(cluster.nowMs) }];
+    cluster.put('node', { ...(cluster.node('n0') ?? assert.fail()), conditions }, 'n0');
+    cluster.wait(60);
+    assert.equal(cluster.placesOf().join() === 'n0', !isReader);
+  }
 });

@@ -4,6 +4,7 @@
 // answer for it.
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Node } from '#model/core/generated.ts';
+import { hasSoleWriter } from '#plan/nodes/disconnect.ts';
 import { faultsOf, isUnfit, lacksEngine } from '#plan/nodes/unfit.ts';
 import { hasReason, type InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { hasWritableVolumes } from '#plan/volumes/placement.ts';
@@ -48,6 +49,7 @@ function mustStay(managed: ManagedService, view: InstanceView, node: Node): bool
     update.max_surge === 0 ||
     service.update?.order === 'stop-first' ||
     service.disconnect !== undefined ||
+    hasSoleWriter(service) ||
     sharesData(managed, view);
   if (mayServe) return runsAlone || isBound(managed, view);
   if (!record.started || !lacksEngine(node, driverOfRun(run)) || isBound(managed, view)) return false;

@@ -9,6 +9,7 @@ import type { Assignment } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { agentAbsentGuard, planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { haveFences } from '#plan/nodes/disconnect.ts';
 import { isInDoubt, neverHadAgent } from '#plan/nodes/node-health.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { InstanceView, ServiceParts } from '#plan/apps/instances/instance-views.ts';
@@ -53,7 +54,7 @@ export function deleteEnded(
     const { assignment, gone, node, isEnding } = view;
     if (view.staysAsIs || !(gone || isEnding) || isKept(view)) continue;
     // Without a fence, the wait would never end.
-    if (!gone && view.awaitsFence && view.record.fence_s !== undefined) continue;
+    if (!gone && view.awaitsFence && assignment && haveFences(context, [assignment.record])) continue;
     if (gone) deleteInstance(context, view, 'it has stopped');
     else if (node.health === 'failed') deleteInstance(context, view, `it was draining, and node ${node.id} is failed`);
     else if (neverHadAgent(node))

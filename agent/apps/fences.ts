@@ -2,6 +2,7 @@
 // Guarantees: such a container starts only with its deadline. A deadline counts from a read that has found this agent's
 // session in the store, so it passes before the controller has seen the node absent for as long. Closing leaves the
 // deadlines to the next agent.
+import { driverOfRun } from '#model/core/drivers.ts';
 import { embed } from '#model/core/embed.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -79,7 +80,7 @@ export class Fences implements Part {
   async beforeStart(name: string, container: string): Promise<void> {
     const { clock, clusterId, guard, nodeId, store } = this.#options;
     const instance = this.#instances?.get(name);
-    if (!instance || !(await this.#canKill())) return;
+    if (!instance || !(await this.#canKill(instance))) return;
 
     // A short outage of the store does not keep a crashed app down.
     const armed = this.#armed.get(name);
@@ -124,7 +125,7 @@ export class Fences implements Part {
       const container = names.find((name) => name.startsWith(prefixOf(instance)))?.slice(prefixOf(instance).length);
       const unit = instance.unit.known ? instance.unit.value : undefined;
       if (container !== undefined) await this.#arm(instance, container, contactMs);
-      else if (unit && (await this.#canKill())) await this.#arm(instance, unit.id, contactMs);
+      else if (unit && (await this.#canKill(instance))) await this.#arm(instance, unit.id, contactMs);
     }
   }
 
@@ -156,7 +157,9 @@ export class Fences implements Part {
   }
 
   /** Checks whether this machine has the containers. It asks only once, as the engine may hang later. */
-  async #canKill(): Promise<boolean> {
-    return (this.#isEngineLocal ??= await this.#options.engines.docker?.isOnThisMachine?.()) === true;
+  async #canKill({ assignment }: LocalInstance): Promise<boolean> {
+    const engine = this.#options.engines[driverOfRun(assignment.run ?? {})];
+    this.#isEngineLocal ??= await engine?.isOnThisMachine?.();
+    return this.#isEngineLocal === true;
   }
 }

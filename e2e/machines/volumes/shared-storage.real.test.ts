@@ -79,7 +79,7 @@ test('a restart, a crash and an upgrade of the agent kill no container', async (
   const started = await startsOf(second, 'fenced');
 
   await second.must('systemctl restart photoncloud-agent');
-  await second.must('systemctl kill --kill-whom=main --signal=KILL photoncloud-agent');
+  await second.must('systemctl kill --kill-who=main --signal=KILL photoncloud-agent');
   await second.waitFor('the agent', () => second.must(`curl -fsS 127.0.0.1:${installPorts.agentHealth}/readyz`));
   const dueS = Number(await second.must("sed -n 's/^due_s=//p' /run/photoncloud-deadlines/fence.fenced.*.deadline"));
   assert.match(await second.must('dpkg --install /srv/99.0.0.deb'), /99.0.0 is ready/);
@@ -94,7 +94,7 @@ test('if the agent and Docker hang, the machine kills only the writer that asked
   await second.must(`mkdir -p /run/systemd/system/photoncloud-agent.service.d; cd /run/systemd/system
     printf '[Service]\\nWatchdogSec=0\\nRestart=no\\n' >photoncloud-agent.service.d/hang.conf
     systemctl daemon-reload; systemctl restart photoncloud-agent`);
-  await second.must('systemctl kill --kill-whom=main --signal=STOP photoncloud-agent docker containerd');
+  await second.must('systemctl kill --kill-who=main --signal=STOP photoncloud-agent docker containerd');
   await failNodes(cluster, cluster.admin.ctl, [second.name]);
 
   await waitFor('the successor', async () => (await writersOf('fenced')).includes(first.name));
@@ -108,7 +108,7 @@ test('if the agent and Docker hang, the machine kills only the writer that asked
 });
 
 test('the agent that continues removes the killed writer without a start, and disarms its fence', async () => {
-  await second.must('systemctl kill --kill-whom=main --signal=CONT containerd docker photoncloud-agent');
+  await second.must('systemctl kill --kill-who=main --signal=CONT containerd docker photoncloud-agent');
   await waitFor('the removal', async () => {
     const left = await second.must(`docker ps --all --quiet --filter label=photoncloud.service=fenced
       systemctl list-units --no-legend "photoncloud-deadline-*"`);

@@ -7030,7 +7030,7 @@ export interface Service {
      */
     replace_after_s?: number;
     /**
-     * Seconds without the store until the agent stops the instances; absent: never.
+     * Seconds without the store until the agent stops the instances; absent: never. If the agent is dead or hangs, its machine kills their containers.
      */
     stop_after_s?: number;
   };

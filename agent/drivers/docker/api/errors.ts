@@ -41,9 +41,12 @@ export function messageOf(thrown: unknown): string {
   return (failure.message ?? String(thrown)).replace(/^\(HTTP code \d+\) [^-]* - /, '').trim();
 }
 
-/** Hides the password in an engine's message about a failed mount. It has no comma, and a colon precedes the cause. */
+/** Hides the password in an engine's message about a failed mount. It is the last option, and the cause follows it. */
 export function withoutPassword(message: string): string {
-  return message.replace(/password=[^,]*?(?=,|: [a-z ]+$|$)/, 'password=***');
+  const passwordAt = message.indexOf('password=');
+  if (passwordAt < 0) return message;
+  const causeAt = message.lastIndexOf(': ');
+  return `${message.slice(0, passwordAt)}password=***${causeAt > passwordAt ? message.slice(causeAt) : ''}`;
 }
 
 /** Checks whether the engine has refused the API version of a request. */

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type Docker from 'dockerode';
+import type { DriverOpts } from '#model/volumes/network-volumes.ts';
+import type { UnitSpec } from '#platform/ports.ts';
+import { engineError } from './api/errors.ts';
+import { NetworkVolumes } from './network-volumes.ts';
+
+test('neither the options of a share nor its password can turn it into a bind mount', async () => {
+  const volumes = new NetworkVolumes({} as Docker, { clusterId: 'demo', nodeId: 'a' });
+  const provide = (change: Partial<DriverOpts>): Promise<void> => {
+    const driverOpts = { type: 'cifs', device: '/etc', ...change };
+    const spec = { volumes: [{ source: 'nas', target: '/nas', readOnly: false, driverOpts }] } as UnitSpec;
+    return volumes.provide(spec, { SECRET: 'x,bind' }, () => assert.fail('it has created a container'));
+  };
+  await assert.rejects(provide({ o: 'rw,bind' }), /must not contain bind/);
+  await assert.rejects(provide({ password_env: 'SECRET' }), /a password with a comma/);
+});
+
+test('the error of a failed mount has its cause, but not the password', () => {
+  const message = 'failed to mount local volume: mount //nas/a:/x, data: user=tv,password=a: b: permission denied';
+  const error = engineError({ statusCode: 500, json: { message } }, 'start it');
+  assert.match(error.message, /user=tv,password=\*\*\*: permission denied$/);
+  assert.equal(error.cause, undefined);
+});

@@ -150,10 +150,10 @@ export class Fences implements Part {
   async #confirmSession(): Promise<number | undefined> {
     const { clock, guard, store } = this.#options;
     const session = guard();
-    if (!session) return undefined;
+    if (!session || !('modRevision' in session)) return undefined;
     const sentAtMs = clock.monotonic();
     const { kv } = await store.get(session.key);
-    return kv && kv.modRevision === session.modRevision ? sentAtMs : undefined;
+    return kv?.modRevision === session.modRevision ? sentAtMs : undefined;
   }
 
   /** Checks whether this machine has the containers. It asks only once, as the engine may hang later. */

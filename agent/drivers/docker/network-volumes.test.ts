@@ -9,7 +9,7 @@ import { NetworkVolumes } from './network-volumes.ts';
 test('neither the options of a share nor its password can turn it into a bind mount', async () => {
   const volumes = new NetworkVolumes({} as Docker, { clusterId: 'demo', nodeId: 'a' });
   const provide = (change: Partial<DriverOpts>): Promise<void> => {
-    const driverOpts = { type: 'cifs', device: '/etc', ...change };
+    const driverOpts: DriverOpts = { type: 'cifs', device: '/etc', ...change };
     const spec = { volumes: [{ source: 'nas', target: '/nas', readOnly: false, driverOpts }] } as UnitSpec;
     return volumes.provide(spec, { SECRET: 'x,bind' }, () => assert.fail('it has created a container'));
   };

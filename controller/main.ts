@@ -45,6 +45,7 @@ import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluste
 import { DnsCertificates } from './ingress/dns-certificates.ts';
 import { createControllerMetrics } from './metrics.ts';
 import { Deployments } from './stacks/deployments.ts';
+import { Disposables } from './stacks/disposables.ts';
 import { Follower } from './stacks/follower.ts';
 import { keylessContexts } from './stacks/keyless-context.ts';
 import { Recreator } from './stacks/recreator.ts';
@@ -206,19 +207,21 @@ function startController(
 }
 
 /**
- * Starts the leader's work on stacks: it carries out deployments. With an API, it also follows git repositories, and
- * recreates lost files and images.
+ * Starts the leader's work on stacks: it carries out deployments. With an API, it also follows git repositories,
+ * manages disposable clones, and recreates lost files and images.
  */
 function startStackWork(ports: LeaderPorts, api: Api | undefined, controller: Controller): { close(): Promise<void> } {
   const keyless = keylessContexts(ports);
   const { contextOf } = api ?? keyless;
   const deployments = new Deployments({ ...ports, mirror: controller.mirror, contextOf });
   const follower = api && new Follower({ ...ports, contextOf: api.contextOf });
+  const disposables = api && new Disposables({ ...ports, contextOf: api.contextOf });
   const recreator = api && new Recreator({ ...ports, contextOf: api.contextOf, tables: () => knownTables(controller) });
 
   return {
     close: async () => {
       await follower?.close();
+      await disposables?.close();
       await deployments.close();
       keyless.close();
       await recreator?.close();

@@ -4,8 +4,8 @@
 import type { IncomingMessage } from 'node:http';
 import PQueue from 'p-queue';
 import { answerChannel } from '#agent/core/channel.ts';
-import { postStatus } from '#agent/git/commit-status.ts';
 import type { Repositories } from '#agent/git/repositories.ts';
+import { listPullRequests, postStatus } from '#agent/git/rest-api.ts';
 import { resolveRef, scanHostKey } from '#agent/git/server.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
 import type { ImageFacts } from '#api/build-protocol.ts';
@@ -31,8 +31,8 @@ const registries = new RegistryClient();
 const maxVolumesLength = 4096;
 
 /**
- * Serves requests about a git repository on an upgraded connection: its host key, its refs, and the files and the
- * status of a commit. Without `stack`, the repository is a catalog.
+ * Serves requests about a git repository on an upgraded connection: its host key, its refs, its pull requests, and
+ * the files and the status of a commit. Without `stack`, the repository is a catalog.
  */
 export async function answerGit(source: GitSource, stack: string | undefined, upgrade: IncomingMessage): Promise<void> {
   await source.repositories.admit();
@@ -46,6 +46,8 @@ export async function answerGit(source: GitSource, stack: string | undefined, up
         await postStatus(request.remote, request.commit, request.status, signal);
         return reply({});
       }
+      if (request.type === 'pull_requests')
+        return reply({ pull_requests: await listPullRequests(request.remote, signal) });
       if (request.type === 'volumes') {
         const lookups = request.images.map((image) => () => volumesOf(source, stack, image, signal));
         return reply(Object.fromEntries((await new PQueue({ concurrency: 4 }).addAll(lookups)).flat()));

@@ -507,6 +507,28 @@ test('a status goes to the API of Gitea or GitHub Enterprise, only with a truste
   await assert.rejects(postWith([201], { url: `http://${net.gateway}/ada/shop`, token: 'a' }), { code: 'git_denied' });
 });
 
+test('the list of pull requests has all pages, and a page that fails or is no list fails all of it', async (t) => {
+  process.env['SSL_CERT_FILE'] = git.caFile;
+  t.after(() => void delete process.env['SSL_CERT_FILE']);
+  const repo = { id: 1 };
+  const pageOf = (number: number) =>
+    JSON.stringify([{ number, head: { ref: 'cart', repo }, base: { ref: 'main', repo } }]);
+  const listWith = (...pages: string[]) => {
+    git.intercept = ({ url = '' }, response) => {
+      const page = pages[Number(/&page=(\d+)/.exec(url)?.[1]) - 1];
+      return !!response.writeHead(page === undefined ? 502 : 200).end(page);
+    };
+    return at(remoteOf('ada/shop')).listPullRequests();
+  };
+  const listed = await listWith(pageOf(2), pageOf(1), '[]');
+  assert.deepEqual(
+    listed,
+    [2, 1].map((number) => ({ number, head: 'cart', base: 'main' })),
+  );
+  await assert.rejects(listWith(pageOf(2)), { code: 'git_unreachable' });
+  await assert.rejects(listWith('an internal page'), { code: 'git_unreachable', message: /^(?!.*internal page)/ });
+});
+
 test('a commit with too many files, too large ones, or entries that leave their directory is refused', async () => {
   const { repository } = await pushed('bombs', { a: '' });
   const store = (type: string, content: string | Buffer) =>

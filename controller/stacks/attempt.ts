@@ -9,7 +9,7 @@ import { shortCommit } from '#model/stacks/origin.ts';
 import { follow } from '#ops/core/stream.ts';
 import { deployCommit, putCommitNotes } from '#ops/stacks/commit.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
-import { remoteOf } from '#ops/stacks/git-logins.ts';
+import { followedRemoteOf } from '#ops/stacks/git-logins.ts';
 import { readHistory, readVariables } from '#ops/stacks/record.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
@@ -82,7 +82,7 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
 
   await saveStep({ state: 'fetching' });
   try {
-    const remote = await remoteOf(context, stack, git);
+    const remote = await followedRemoteOf(context, record, git);
     const variables = await readVariables(context, record);
     const onBuild = () => saveStep({ state: 'building', has_build_log: true });
     await follow(deployCommit(context, { record, git, remote, commit, variables, onBuild }), (event) => {

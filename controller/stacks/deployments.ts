@@ -173,8 +173,11 @@ export class Deployments {
     const modRevision = mirror.get(key)?.modRevision ?? 0;
 
     const run = async (signal: AbortSignal): Promise<void> => {
-      const context = this.#options.contextOf({ name: deployment.created_by, roles: deployment.roles }, signal);
-      const change = await takeStep(step, { context, history, guards: [fence, { key, modRevision }] });
+      const { created_by: name, roles } = deployment;
+      const context = this.#options.contextOf({ name, roles }, signal);
+      const asOperatorOf = (stack: string) =>
+        this.#options.contextOf({ name, roles: [...roles, { role: 'operator', stack }] }, signal);
+      const change = await takeStep(step, { context, asOperatorOf, history, guards: [fence, { key, modRevision }] });
       const value = encodeRecord(storableStatus(deployment, change, clock.now()));
       await this.#commit(deployment.stack, [{ key, expect: modRevision, value }], fence);
     };

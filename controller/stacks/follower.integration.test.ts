@@ -31,6 +31,7 @@ import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { openMirror } from '#store/mirror.ts';
 import { overriding } from '#store/overriding.ts';
 import { Deployments } from './deployments.ts';
+import { Disposables } from './disposables.ts';
 import { Follower, type FollowerOptions } from './follower.ts';
 
 const stack = 'shop';
@@ -61,7 +62,7 @@ async function bed(t: TestContext, controllers = 1) {
   await putBuilder({ ...admin, store: api.store }, 'n1');
   const mirror = openMirror(api.store, [clusterPrefix('demo')], api);
   await mirror.ready;
-  const running: (Deployments | Follower)[] = [];
+  const running: (Deployments | Disposables | Follower)[] = [];
   const stop = () => Promise.all(running.splice(0).map((part) => part.close()));
   t.after(async () => {
     await stop();
@@ -109,7 +110,11 @@ async function bed(t: TestContext, controllers = 1) {
       deadline: (delayMs, onLate) => polls.deadline(delayMs, onLate),
       sleep: (delayMs, signal) => polls.sleep(delayMs, signal),
     };
-    running.push(new Follower(options), new Deployments({ ...options, clock: timers, mirror }));
+    running.push(
+      new Follower(options),
+      new Disposables(options),
+      new Deployments({ ...options, clock: timers, mirror }),
+    );
     return life;
   }
 
@@ -120,8 +125,11 @@ async function bed(t: TestContext, controllers = 1) {
     if (images && !sameJson(node?.images, images)) await api.put(keyOf('demo', 'node', 'n1'), { ...node, images });
     // A deployment polls for this report.
     if (images) await clock.advance(20);
-    for (const { key, record } of await readEntries(api, 'deployment-status'))
-      if (record.state === 'preparing') await api.put(key, { ...record, state: 'rolling_out' });
+    for (const { key, record } of await readEntries(api, 'deployment-status')) {
+      if (record.state !== 'preparing') continue;
+      const { rehearses = false } = (await readRecord(api, 'deployment', [record.stack, String(record.number)])) ?? {};
+      await api.put(key, { ...record, state: rehearses ? 'rehearsing' : 'rolling_out' });
+    }
     for (const { modRevision, record } of await readEntries(api, 'service')) {
       const { name, run } = record;
       if (
@@ -958,4 +966,75 @@ test('with a token, the outcome of each commit is posted once, and no failure of
   await posted('success', refused);
   const { events } = await collect(ops.stackStatus(admin, { stack }));
   assert.match(JSON.stringify(events), /commits get no status at the git server: the token may not write them/);
+});
+
+const withCheck = 'healthcheck: { test: [CMD, "true"] }';
+
+test('a commit is deployed only after its rehearsal has verified it, and the clone is deleted', async (t) => {
+  const { api, attemptOf, connect, git, open, push, until } = await bed(t);
+  await attemptOf((await open()).commit);
+  await connect({ rehearses: true });
+  const imageOf = async (name: string) => (await readRecord(api, 'service', [name]))?.run?.image;
+
+  const { message } = await push('bad', withCheck);
+  assert.match(message ?? '', /^its rehearsal has failed: shop-rehearsal-web: .*it crashes.*nothing was changed$/);
+  assert.equal(await imageOf('shop-web'), 'web:1');
+  assert.match((await push('web:2')).message ?? '', /could verify nothing: no job, health check or route tests web;/);
+  assert.equal(await imageOf('shop-web'), 'web:1');
+
+  const { deployment } = await attemptOf(git.push(url, composeOf('web:2', withCheck)), ['deployed', 'failed']);
+  const status = await readRecord(api, 'deployment-status', [stack, String(deployment)]);
+  assert.partialDeepStrictEqual(status, { state: 'succeeded', rehearsed: 'the rehearsal has verified web' });
+  assert.equal(await imageOf('shop-web'), 'web:2');
+  await until(async () => (await readRecords(api, 'secret', ['shop-rehearsal'])).length === 0);
+  assert.equal(await readRecord(api, 'stack', ['shop-rehearsal']), undefined);
+  assert.equal(await imageOf('shop-rehearsal-web'), undefined);
+});
+
+test("a rehearsal leaves a user's stack with its name alone", async (t) => {
+  const { admin, api, connect, open, push } = await bed(t);
+  await open();
+  await collect(ops.setStackVariables(admin, { stack: 'shop-rehearsal', setVariables: { MINE: '1' } }));
+  await connect({ rehearses: true });
+  assert.match((await push('web:2', withCheck)).message ?? '', /the name shop-rehearsal is in use/);
+  assert.deepEqual((await readRecord(api, 'stack', ['shop-rehearsal']))?.variables?.names, ['MINE']);
+});
+
+test('a preview follows its pull request with no secret or role of its parent, and ends only with it', async (t) => {
+  const { admin, api, attemptOf, connect, contextOf, git, open, status, until } = await bed(t);
+  await open();
+  await connect({ token: 'token-of-shop', variables: { DB_PASSWORD: 'of-production', REGION: 'eu' } });
+  const deployer = contextOf({ name: 'dora', roles: [{ role: 'deployer', stack }] });
+  await assert.rejects(ops.setPreviews(deployer, { stack, state: 'on', dataFrom: stack }), /for the cluster/);
+  await ops.setPreviews(admin, { stack, state: 'on', limit: 1 });
+  git.push(`${url}/other`, composeOf('web:1'));
+  await assert.rejects(connect({ url: `${url}/other` }, deployer), /for the cluster/);
+
+  const preview = 'shop-pr-7';
+  const pushBranch = (image: string) => git.push(url, composeOf(image), { branch: 'cart' });
+  const first = pushBranch('cart:1');
+  git.pullRequests = [7, 6].map((number) => ({ number, head: 'cart', base: 'main' }));
+  assert.equal((await attemptOf(first, ends, preview)).state, 'deployed');
+  assert.equal((await attemptOf(pushBranch('cart:2'), ends, preview)).state, 'deployed');
+  assert.deepEqual((await status())?.previews, { waiting: [6] });
+
+  const { values } = await ops.readStackVariables(admin, { stack: preview });
+  assert.deepEqual(Object.keys(values), ['DB_PASSWORD']);
+  assert.notEqual(values['DB_PASSWORD'], 'of-production');
+  assert.equal(await readRecord(api, 'secret', [preview, gitSecret(preview, 'token').name]), undefined);
+  assert.ok(git.requests.every((request) => request.stack !== preview || request.remote.token === 'token-of-shop'));
+  assert.deepEqual((await readRecord(api, 'deployment', [preview, '1']))?.roles, [
+    { role: 'deployer', stack: preview },
+  ]);
+
+  git.failure = new PhotonError('git_denied', 'the token has expired');
+  assert.match(await until(async () => (await status())?.previews?.problem), /list the pull requests: the token has/);
+  assert.ok(await readRecord(api, 'service', [`${preview}-web`]));
+
+  git.failure = undefined;
+  git.pullRequests.shift();
+  await until(() => readRecord(api, 'service', ['shop-pr-6-web']));
+  assert.equal(await readRecord(api, 'stack', [preview]), undefined);
+  await ops.disconnectStack(admin, { stack });
+  await until(async () => (await readRecords(api, 'stack')).length === 1);
 });

@@ -6,7 +6,7 @@
 import type { Lead } from '#controller/alerts/alerts.ts';
 import type { Kills } from '#loop/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { GitSource } from '#model/core/generated.ts';
+import type { GitSource, Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { oncePer } from '#model/core/once-per.ts';
@@ -14,7 +14,7 @@ import type { GitRemote } from '#model/stacks/git.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { postCommitStatus } from '#ops/stacks/commit-status.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
-import { remoteOf } from '#ops/stacks/git-logins.ts';
+import { followedRemoteOf } from '#ops/stacks/git-logins.ts';
 import { openRepository } from '#ops/stacks/repository.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readRecord } from '#ops/store/read.ts';
@@ -33,6 +33,7 @@ import {
   pollEveryMs,
   withOutcome,
 } from '#plan/stacks/following.ts';
+import { previewedStackOf } from '#plan/stacks/previews.ts';
 import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import { mirroredHistory } from '#ops/store/mirrored-records.ts';
 import type { ClusterPorts, Guard, KeyValue, Timer } from '#platform/ports.ts';
@@ -49,6 +50,18 @@ export interface FollowerOptions extends ClusterPorts {
 }
 
 const everyMs = 500;
+
+/** Returns the context of a stack's deployer. That of a preview also leads to the git credentials of its parent. */
+export function deployerContextOf(
+  { contextOf }: Pick<FollowerOptions, 'contextOf'>,
+  { name, record }: { name: string; record: Stack },
+  signal: AbortSignal,
+): StackContext {
+  const asDeployerOf = (stack: string) => contextOf({ name, roles: [{ role: 'deployer', stack }] }, signal);
+  const parent = previewedStackOf(record);
+  const context = asDeployerOf(record.stack);
+  return parent === undefined ? context : { ...context, ofPreviewedStack: asDeployerOf(parent) };
+}
 
 export class Follower {
   readonly #options: FollowerOptions;
@@ -81,6 +94,7 @@ export class Follower {
     };
     const stacks = byName('stack');
     const statuses = byName('stack-status');
+    const orphans = new Map(statuses);
     for (const [name, following] of this.#stacks) {
       const kv = stacks.get(name);
       if (lead?.fence && lead.term === following.term && sameJson(kv && this.#stackIn(kv)?.source?.git, following.git))
@@ -94,16 +108,18 @@ export class Follower {
       const statusEntry = statuses.get(stack);
       const git = record?.source?.git;
       // An invalid record may have a source.
-      // The statuses that remain in this map are deleted below.
-      if (git || !record) statuses.delete(stack);
+      if (git || !record) orphans.delete(stack);
       if (!git) continue;
       const following =
-        this.#stacks.get(stack) ?? new Following(this.#options, { stack, git, term: lead.term, fence: lead.fence });
+        this.#stacks.get(stack) ?? new Following(this.#options, { record, git, term: lead.term, fence: lead.fence });
       this.#stacks.set(stack, following);
       const followed = { record, revision: kv.modRevision, status: statusEntry && this.#statusIn(statusEntry) };
-      following.advance(followed, mirroredHistory(clusterId, lead, stack));
+      // The webhook of a stack also reports the pushes for its previews.
+      const webhookEntry = statuses.get(previewedStackOf(record) ?? stack);
+      const webhookAt = webhookEntry && this.#statusIn(webhookEntry)?.webhook_at;
+      following.advance(followed, mirroredHistory(clusterId, lead, stack), webhookAt);
     }
-    for (const { key, modRevision } of statuses.values())
+    for (const { key, modRevision } of orphans.values())
       void commitOne(store, { writes: [{ key, expect: modRevision }] }, lead.fence);
   }
 }
@@ -128,6 +144,8 @@ class Following {
   isStopped = false;
   readonly #options: FollowerOptions;
   readonly #stack: string;
+  /** As it was at the start: only its name and its parent count. */
+  readonly #record: Stack;
   readonly #fence: Guard;
   readonly #tasks = new Map<TaskKind, Task>();
   /** Kept, because each read of a secret is audited. */
@@ -137,10 +155,11 @@ class Following {
 
   constructor(
     options: FollowerOptions,
-    { fence, git, stack, term }: { stack: string; git: GitSource; term: object; fence: Guard },
+    { fence, git, record, term }: { record: Stack; git: GitSource; term: object; fence: Guard },
   ) {
     this.#options = options;
-    this.#stack = stack;
+    this.#stack = record.stack;
+    this.#record = record;
     this.#fence = fence;
     this.git = git;
     this.term = term;
@@ -156,11 +175,10 @@ class Following {
    * Starts the tasks that are due: polling the repository, deploying a new commit, copying the outcome of its
    * deployment to the stack's status, and posting that to the git server. A running task for another commit is aborted.
    */
-  advance(followed: Followed, history: readonly KeptDeployment[]): void {
+  advance(followed: Followed, history: readonly KeptDeployment[], webhookAt: string | undefined): void {
     if (this.isStopped) return;
     const { clock } = this.#options;
     const last = this.#lastPoll;
-    const webhookAt = followed.status?.webhook_at;
     if (!this.git.paused && (!last || clock.monotonic() >= last.nextMs || webhookAt !== last.webhookAt))
       this.#run('poll', webhookAt, (work) => this.#poll(work, webhookAt));
 
@@ -201,10 +219,7 @@ class Following {
       stop.signal.throwIfAborted();
       await changeStackStatus(this.#options, stack, change, this.#fence, ...guards);
     };
-    const context = this.#options.contextOf(
-      { name: followerOf(stack), roles: [{ role: 'deployer', stack }] },
-      stop.signal,
-    );
+    const context = deployerContextOf(this.#options, { name: followerOf(stack), record: this.#record }, stop.signal);
     const retry = (err: unknown): void => {
       const { code } = asPhotonError(err);
       // The text of another error may quote a variable.
@@ -235,7 +250,7 @@ class Following {
   async #post(work: Tools, due: DueStatus): Promise<void> {
     const { context, save } = work;
     const stack = this.#stack;
-    const remote = (this.#remote ??= await remoteOf(context, stack, this.git));
+    const remote = (this.#remote ??= await followedRemoteOf(context, this.#record, this.git));
     if (remote.token === undefined || !sameJson(dueStatus(this.git, (await this.#read(work)).status), due)) return;
 
     const refusal = await postCommitStatus(context, { stack, remote }, due);
@@ -249,7 +264,7 @@ class Following {
     const stack = this.#stack;
     const { ref, request } = this.git;
     try {
-      const remote = (this.#remote ??= await remoteOf(context, stack, this.git));
+      const remote = (this.#remote ??= await followedRemoteOf(context, this.#record, this.git));
       this.#head = (await (await openRepository(context, { stack, remote })).resolve(ref)).commit;
     } catch (thrown) {
       const error = asPhotonError(thrown);

@@ -20,7 +20,7 @@ import { findMissingFiles, findRebuilds, type LostImages, recreationBackoff } fr
 import type { Guard, KeyValue, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { changeStackStatus } from '#store/stack-status.ts';
-import type { FollowerOptions } from './follower.ts';
+import { deployerContextOf, type FollowerOptions } from './follower.ts';
 
 export interface RecreatorOptions extends FollowerOptions {
   /** Returns the records of the cluster; undefined unless the controller has read all of them. */
@@ -126,7 +126,8 @@ export class Recreator {
   }
 
   #contextOf(name: string, stack: string, signal: AbortSignal): StackContext {
-    return this.#options.contextOf({ name, roles: [{ role: 'deployer', stack }] }, signal);
+    const record = this.#options.tables()?.stacks.get(stack)?.record ?? { stack };
+    return deployerContextOf(this.#options, { name, record }, signal);
   }
 
   /**

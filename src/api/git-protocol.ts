@@ -29,6 +29,8 @@ export type GitQuestion =
   | { type: 'archive'; commit: string; path: string }
   /** `{}`, when the git server has accepted this status of the commit. */
   | { type: 'status'; commit: string; status: CommitStatus }
+  /** `{pull_requests}`: each open one, except those of forks. */
+  | { type: 'pull_requests' }
   /** The paths that each readable image declares as volumes. */
   | { type: 'volumes'; images: readonly string[] };
 
@@ -79,6 +81,7 @@ export function parseGitRequest(text: string): GitRequest {
     logos: isCommitId(commit) && isTexts(paths, maxLogos),
     archive: isCommitId(commit) && isText(path),
     status: isCommitId(commit) && isCommitStatus(status),
+    pull_requests: true,
     volumes: isTexts(images, 100),
   };
   if (isGitRemote(remote) && Object.entries(isValid).some(([name, is]) => is && name === type))

@@ -43,6 +43,7 @@ const samples: Record<string, string> = {
   prefer: 'own',
   role: 'viewer',
   roles: 'viewer',
+  'setPreviews.state': 'on',
   'storeCredentials.role': 'admin',
   topics: 'store',
   ttl: '90d',

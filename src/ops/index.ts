@@ -15,6 +15,7 @@ export {
   stopStack,
 } from './stacks/control.ts';
 export { convertBundle } from './stacks/convert.ts';
+export { listPreviews, setPreviews } from './stacks/previews.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack } from './stacks/deploy.ts';
 export { deployGenerated, diffGenerated } from './stacks/generated.ts';

@@ -91,7 +91,7 @@ async function createRepository({ api, dir, host: { ip, netns }, origin }: Serve
     ssh: `ssh://git@${ip}:2222/${user}/${name}.git`,
     /** Runs git in the user's clone. */
     git,
-    /** Commits the changes, pushes them with force, and returns the commit's id. */
+    /** Commits the changes, pushes the current branch with force, and returns the commit's id. */
     async push(subject: string, changes: Changes = {}): Promise<string> {
       for (const [file, content] of Object.entries(changes)) {
         const target = join(work, file);
@@ -107,8 +107,19 @@ async function createRepository({ api, dir, host: { ip, netns }, origin }: Serve
       }
       await git('add', '--all');
       await git('commit', '--allow-empty', '--message', subject);
-      await git('push', '--force', https, 'main');
+      await git('push', '--force', https, 'HEAD');
       return git('rev-parse', 'HEAD');
+    },
+    /** Opens a pull request into `main`, and returns its number. `head`: a branch, or `OWNER:BRANCH` of a fork. */
+    async openPullRequest(head: string): Promise<number> {
+      return (await api<{ number: number }>('POST', `${path}/pulls`, { title: head, head, base: 'main' })).number;
+    },
+    closePullRequest: (number: number) => api('PATCH', `${path}/pulls/${number}`, { state: 'closed' }),
+    /** Forks it into a new organization, and returns the fork's URL. */
+    async fork(organization: string): Promise<string> {
+      await api('POST', '/orgs', { username: organization });
+      await api('POST', `${path}/forks`, { organization });
+      return `${origin}/${organization}/${name}.git`;
     },
     /** Adds a read-only deploy key, and returns a function that revokes it. */
     async addKey(key: string): Promise<() => Promise<void>> {
@@ -122,7 +133,7 @@ async function createRepository({ api, dir, host: { ip, netns }, origin }: Serve
     },
     async addWebhook(url: string, secret: string): Promise<void> {
       const config = { url, secret, content_type: 'json' };
-      await api('POST', `${path}/hooks`, { type: 'gitea', active: true, events: ['push'], config });
+      await api('POST', `${path}/hooks`, { type: 'gitea', active: true, events: ['push', 'pull_request'], config });
     },
   };
 }

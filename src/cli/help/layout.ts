@@ -12,7 +12,7 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
   stack: {
     'Deploy and run': 'deploy list status pull redeploy clone stop start delete',
     'Work with its files': 'diff edit export generate convert hand-back',
-    'With `stack deploy --from`': 'webhook pause resume approve disconnect',
+    'With `stack deploy --from`': 'webhook previews pause resume approve disconnect',
   },
   cluster: {
     Operate: 'dashboard upgrade rebalance control-plane alert log-forwarding',

@@ -59,6 +59,7 @@ interface GitFlags extends Omit<ComposeFlags, 'envFile'> {
   newKey?: boolean | undefined;
   dryRun?: boolean | undefined;
   prune: boolean;
+  rehearse?: boolean | undefined;
   detach?: boolean | undefined;
   wait?: number | undefined;
 }
@@ -95,7 +96,18 @@ export async function deployFrom(
     profiles: profile?.slice(),
     routes: host === false ? [] : host?.map(parseHostFlag),
   };
-  const input: ConnectInput = { stack, url, ref, path, ...lists, token, fingerprint, newKey, prune };
+  const input: ConnectInput = {
+    stack,
+    url,
+    ref,
+    path,
+    ...lists,
+    token,
+    fingerprint,
+    newKey,
+    prune,
+    rehearses: flags.rehearse,
+  };
   if (flags.dryRun) return preview(context, context.ops.diffRepository(input));
   const connect = (connectInput: ConnectInput) =>
     follow(context.ops.connectStack(connectInput), (event) => printStackEvent(terminal, event));

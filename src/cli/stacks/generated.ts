@@ -26,6 +26,7 @@ interface GeneratedFlags extends DeploymentFlags, DataChoice {
   dryRun: boolean;
   keepImages: boolean;
   prune: boolean;
+  rehearse?: boolean | undefined;
 }
 
 type Files = NonNullable<GeneratedInput['files']>;
@@ -62,12 +63,12 @@ function appHostOf(flag: string): AppHost {
 
 /** Deploys the image of `--image`, or else this directory, and returns the exit code. */
 export function deployWithoutCompose(context: Context, stack: string, flags: GeneratedFlags): Promise<number> {
-  const { dataOn, dryRun, envFile = [], host, ignoreDataOn, image, keepImages, prune } = flags;
+  const { dataOn, dryRun, envFile = [], host, ignoreDataOn, image, keepImages, prune, rehearse } = flags;
   const directory = image === undefined ? resolve('.') : undefined;
   const files = { ...(directory !== undefined && readAppFiles()), ...readEnvFiles(envFile) };
   const origin = { type: 'files', machine: hostname(), ...(directory && { directory }) } as const;
   const hosts = host === false ? [] : host?.map(appHostOf);
-  const input = { stack, origin, image, directory, files, hosts, prune, keepImages, dataOn, ignoreDataOn };
+  const input = { stack, origin, image, directory, files, hosts, prune, keepImages, dataOn, ignoreDataOn, rehearse };
   if (dryRun) return preview(context, context.ops.diffGenerated(input));
 
   const hasDockerfile = 'Dockerfile' in files || 'dockerfile' in files;

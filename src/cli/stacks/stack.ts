@@ -20,6 +20,7 @@ import { deploy, preview } from './deployment.ts';
 import { offerTraefikRoutes } from './traefik.ts';
 import { addFollowingCommands, deployFrom, gitOptions, printCommitNotes, refuseGitFlags } from './following.ts';
 import { addStackHistory } from './history.ts';
+import { addPreviews } from './previews.ts';
 import { withNeededBuild } from './rebuild.ts';
 import { addStackEdit, deployFlags, type StackHost } from './redeploy.ts';
 import { addStackControl } from './stack-control.ts';
@@ -43,6 +44,7 @@ export function addStackCommands(program: Command, host: StackHost & { terminal:
     return exitCodes.done;
   });
   addFollowingCommands(stacks);
+  addPreviews(stacks);
   addStackControl(stacks);
   stacks
     .command('hand-back <stack>')
@@ -81,6 +83,13 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
+    .addOption(
+      new Option(
+        '--rehearse',
+        'deploy to a clone with the real data first, and continue only if that is verified',
+      ).conflicts('takeOver'),
+    )
+    .option('--no-rehearse', 'with --from: stop rehearsing each commit')
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
     .addOption(
       new Option(
@@ -102,7 +111,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
         stack,
         { allowHostAccess, build, dataOn, dryRun, ignoreDataOn, laterRevisions, prune, wait, ...flags },
       ) => {
-        const { from, keepImages } = flags;
+        const { from, keepImages, rehearse } = flags;
         if (from !== undefined) return deployFrom(context, stack, from, { ...flags, dryRun, prune, wait }, stdin);
         refuseGitFlags(flags);
         const { collectBundle, confirmedVariables, findComposeFiles, namedComposeFiles } = await import(
@@ -136,7 +145,18 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
           );
           const directory = dirname(resolve(bundle.directory, bundle.names[0] ?? ''));
           const origin = { type: 'files', machine: hostname(), directory } as const;
-          const input = { stack, origin, prune, keepImages, laterRevisions, bundle, dataOn, ignoreDataOn, takeOver };
+          const input = {
+            stack,
+            origin,
+            prune,
+            keepImages,
+            laterRevisions,
+            bundle,
+            dataOn,
+            ignoreDataOn,
+            takeOver,
+            rehearse,
+          };
           if (dryRun) return preview(context, context.ops.diffStack(input, { directories }));
           const ports = { directories, findImage: docker.find };
           const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);

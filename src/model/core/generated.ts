@@ -3526,10 +3526,11 @@ export interface DeploymentStatus {
    */
   uid: string;
   /**
-   * `preparing`: nodes pull its images. `backing_up`: the stack is backed up. `rolling_out`: the controller writes its records. `verifying`: it waits for its services. `paused`: they wait for `rollout promote` or `rollout resume`. `rolling_back` and `verifying_rollback`: the same for the previous records. The last five states are outcomes, and stay.
+   * `preparing`: nodes pull its images. `rehearsing`: a clone of the stack tries it. `backing_up`: the stack is backed up. `rolling_out`: the controller writes its records. `verifying`: it waits for its services. `paused`: they wait for `rollout promote` or `rollout resume`. `rolling_back` and `verifying_rollback`: the same for the previous records. The last five states are outcomes, and stay.
    */
   state:
     | 'preparing'
+    | 'rehearsing'
     | 'backing_up'
     | 'rolling_out'
     | 'verifying'
@@ -3605,6 +3606,10 @@ export interface DeploymentStatus {
    * The probe of a route was waived, because the previous revision had failed it too.
    */
   unverified?: boolean;
+  /**
+   * What its rehearsal has verified. Absent unless that has passed.
+   */
+  rehearsed?: string;
   /**
    * The services that it waits for.
    *
@@ -3839,6 +3844,10 @@ export interface Deployment {
    * A pipeline may still be pushing its images, so a pull that fails is retried for 10 minutes.
    */
   awaits_images?: boolean;
+  /**
+   * It is first deployed to a clone of the stack, and continues only if it is verified there.
+   */
+  rehearses?: boolean;
   /**
    * It gives a service that uses data another image, so the stack is backed up first.
    */
@@ -7270,6 +7279,23 @@ export interface StackStatus {
   };
   posted?: PostedStatus;
   /**
+   * Why pull requests have no preview.
+   */
+  previews?: {
+    /**
+     * The newest pull requests beyond the limit.
+     *
+     * @maxItems 20
+     *
+     * Items: Its number.
+     */
+    waiting?: number[];
+    /**
+     * Why the controller cannot list the pull requests, or create or delete a preview.
+     */
+    problem?: string;
+  };
+  /**
    * When the last signed webhook arrived.
    */
   webhook_at?: Timestamp;
@@ -7522,6 +7548,10 @@ export interface Stack {
      * The pull request that it is the preview of.
      */
     pull_request?: number;
+    /**
+     * For a disposable clone: the `uid` of the deployment that it rehearses, or a digest of the settings of its parent's previews.
+     */
+    created_for?: string;
   };
   /**
    * The history in format 3, newest first. After `cluster upgrade --finish`, the controller turns it into Deployment records.
@@ -7593,6 +7623,23 @@ export interface GitSource {
    * The pinned key of the SSH server, with its type.
    */
   host_key?: string;
+  /**
+   * Each commit is first deployed to a clone, as with `--rehearse`.
+   */
+  rehearses?: boolean;
+  /**
+   * Each pull request into `ref` gets a disposable clone. `stack previews` sets it, and needs a role for the whole cluster.
+   */
+  previews?: {
+    /**
+     * How many previews exist at most.
+     */
+    limit: number;
+    /**
+     * The stack whose data and secrets each preview starts with. Absent: it has none.
+     */
+    data_from?: DnsLabel;
+  };
   /**
    * Each `stack deploy --from` and `stack resume` sets another one. The controller then deploys the latest commit, even if it has failed before.
    */

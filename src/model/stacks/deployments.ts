@@ -108,8 +108,9 @@ export function stateName(status: DeploymentStatus | undefined): string {
 export function describeStatus(status: DeploymentStatus | undefined): string {
   if (!status) return 'waiting for a controller';
 
-  const { failure } = status;
-  return withMessage(failure ? `${describeState(status)}: ${failure.message}` : describeState(status), status);
+  const { failure, rehearsed, state } = status;
+  const text = withMessage(failure ? `${describeState(status)}: ${failure.message}` : describeState(status), status);
+  return state === 'succeeded' && rehearsed !== undefined ? `${text}; ${rehearsed}` : text;
 }
 
 /** Describes why a deployment has failed, without its state and its duration. */

@@ -3,6 +3,7 @@
 // to both.
 import { PhotonError } from '#model/core/errors.ts';
 import type { PostedStatus } from '#model/core/generated.ts';
+import { isObject } from '#model/core/json.ts';
 
 /** The role of the nodes that fetch and build. */
 export const builderRole = 'builder';
@@ -102,6 +103,24 @@ export interface RepositoryFile {
   is_executable?: boolean;
   /** Absent if the file is larger than a secret may be. */
   base64?: string;
+}
+
+/** How many previews of pull requests a stack has at most, unless a user has chosen another number. */
+export const defaultPreviewLimit = 3;
+
+/** An open pull request from a branch of the repository itself. */
+export interface PullRequest {
+  number: number;
+  /** The branch with its changes. */
+  head: string;
+  /** The branch into which it is to be merged. */
+  base: string;
+}
+
+export function isPullRequest(value: unknown): value is PullRequest {
+  const { base, head, number } = isObject(value) ? value : {};
+  const isNumber = typeof number === 'number' && Number.isInteger(number) && number > 0 && number < 1_000_000;
+  return isNumber && isRef(head) && isRef(`refs/heads/${head}`) && isRef(base);
 }
 
 /** The status of a commit, as the APIs of GitHub and Gitea take it. */

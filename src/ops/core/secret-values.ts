@@ -50,6 +50,8 @@ export interface SecretsContext extends OpContext {
    * input cannot shape.
    */
   asDeployerOfServer?: (server: string, stack: string) => Promise<SecretsContext | undefined>;
+  /** In the controller's work on a preview: the context that reads the git credentials of the preview's parent. */
+  ofPreviewedStack?: SecretsContext;
 }
 
 /** Opens the secrets while `use` runs. */

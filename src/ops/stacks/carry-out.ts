@@ -38,10 +38,12 @@ import {
 } from '#plan/stacks/deployment-steps.ts';
 import { isOfDeployer } from '#plan/stacks/deployments.ts';
 import { requestedState, requestsSameRevision, withChange } from '#plan/stacks/drift.ts';
+import { rehearsalName } from '#plan/stacks/rehearsal.ts';
 import { type Settings, settingsOf, undoneVariables, withoutDeployment } from '#plan/stacks/settings.ts';
 import type { Guard } from '#platform/ports.ts';
 import { findFailedUpdate } from './changed-files.ts';
 import { changeStackRecord, readVariables } from './record.ts';
+import { rehearse } from './rehearse.ts';
 import { planVariables, putVariables } from './variables.ts';
 import { waitCloneData, waitResumed, waitStack } from './wait.ts';
 import { checkServices, deleteRecordsOf, withoutHolds, writeRecords } from './write-records.ts';
@@ -52,6 +54,8 @@ import { explain } from '#model/explain/reasons.ts';
 export interface StepInput {
   /** Has the name and the roles of the deployment's author. Only a controller with an API reaches agents. */
   context: SecretsContext | (SecretsContext & AgentsContext);
+  /** Returns the author's context as an operator of one more stack. Only a rehearsal needs it. */
+  asOperatorOf?: (stack: string) => StepInput['context'];
   /** The deployments of the stack, newest first. */
   history: readonly KeptDeployment[];
   /** Hold while this controller leads, and the status is as it was read. */
@@ -92,6 +96,7 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
     const desired = await compute(context, () => recordsOf(deployment));
     if (type === 'begin' || !status) return await begin(deployment, desired, input);
     const steps = {
+      rehearsing: rehearseAsAuthor,
       rolling_out: rollOut,
       verifying: verify,
       paused: awaitUser,
@@ -116,6 +121,8 @@ function afterError({ deployment, type }: DeploymentStep, problem: string): Stat
   // Errors claim that nothing was written, which may be false in the middle of a deployment.
   const message = problem.replace('; nothing was written', '');
   if (type === 'begin') return { state: 'rolling_back', failure: { message } };
+  if (type === 'rehearsing')
+    return { state: 'rolling_back', failure: { message: `could not rehearse it: ${message}` } };
   if (type === 'rolling_back')
     return {
       state: 'failed',
@@ -220,6 +227,13 @@ async function begin(deployment: KeptDeployment, requested: StackRecords, input:
   return compute(context, () =>
     beginDeployment(deployment, desired, { services, policies: byId, grants, instances, nodes, history }),
   );
+}
+
+/** Takes a step of a deployment's rehearsal. Throws `invalid_config` in a controller without an API. */
+function rehearseAsAuthor({ asOperatorOf, deployment }: Work): Promise<StatusChange> {
+  const context = asOperatorOf?.(rehearsalName(deployment.stack));
+  if (context && 'openAgents' in context) return rehearse(context, deployment);
+  throw new PhotonError('invalid_config', 'the leading controller has no API');
 }
 
 /** Names a secret or a service that a user has changed since a deployment was stored, and that it would replace. */

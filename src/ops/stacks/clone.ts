@@ -130,8 +130,6 @@ export interface CloneInput {
   secretsFrom?: string | undefined;
   /** The deployment of `clone.of` that it runs, with the variables of that time. */
   deployment?: number | undefined;
-  /** Instead of `deployment`: the repository that it follows. */
-  source?: Stack['source'];
 }
 
 /**
@@ -139,7 +137,7 @@ export interface CloneInput {
  * it removes them again. Throws as `cloneStack`.
  */
 export async function* createClone(context: CloneContext, input: CloneInput): AsyncGenerator<StackEvent, Written[]> {
-  const { clone, deployment, name, secretsFrom, source } = input;
+  const { clone, deployment, name, secretsFrom } = input;
   await refuseOldFormat(context);
   await refuseName(context, name);
   const { tables } = (await readSnapshot(context)).snapshot;
@@ -158,8 +156,6 @@ export async function* createClone(context: CloneContext, input: CloneInput): As
     if (deployment !== undefined) return yield* deployCopy(context, { from: clone.of, deployment, name });
 
     if (secretsFrom !== undefined) await copyVariables(context, secretsFrom, record);
-    // The source comes last: its commits are deployed at once.
-    await changeStackRecord(context, name, (current) => ({ ...current, source }));
     return [];
   } catch (thrown) {
     // The first error says more. What is left is listed as a stack, and `stack delete` removes it.
@@ -169,7 +165,7 @@ export async function* createClone(context: CloneContext, input: CloneInput): As
 }
 
 /** Throws `already_exists` if anything has the name of a new clone: its deletion would take that along. */
-async function refuseName(context: CloneContext, name: string): Promise<void> {
+export async function refuseName(context: CloneContext, name: string): Promise<void> {
   const record = await readStackRecord(context, name);
   if (context.principal && !hasRole(context.principal, 'deployer', name))
     throw new PhotonError('api_denied', `this needs the role deployer for the stack ${name} too`, {

@@ -92,7 +92,15 @@ export async function* deployCommit(
   const bundle = withRoutes(built.bundle, git.routes ?? []);
   const basis = yield* basisOfCommit(context, record, git, built.app);
   const origin = { type: 'commit', commit, author: project.author, subject: plainText(project.subject, 200) } as const;
-  const input = { ...consent, stack, bundle, origin, basedOn: currentNumber(record), prune: true };
+  const input = {
+    ...consent,
+    stack,
+    bundle,
+    origin,
+    basedOn: currentNumber(record),
+    prune: true,
+    rehearse: git.rehearses,
+  };
   const written = yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, basis);
   if (git.generates && !project.app) await stopGenerating(context, stack, git);
   return written;

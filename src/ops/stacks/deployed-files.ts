@@ -4,7 +4,7 @@ import type { Deployment, Service, Stack } from '#model/core/generated.ts';
 import { servicesIn } from '#plan/stacks/deployment-records.ts';
 import { originOfFiles } from '#plan/stacks/deployments.ts';
 import { keptDirectories, type LocalDirectories, type StackContext, withArchives } from './directories.ts';
-import { remoteOf } from './git-logins.ts';
+import { followedRemoteOf } from './git-logins.ts';
 import { type Content, readContent, readHistory } from './record.ts';
 import { openRepository } from './repository.ts';
 
@@ -20,7 +20,7 @@ export async function openCommit(context: StackContext, record: Stack, deploymen
   const { source: { git } = {}, stack } = record;
   if (!git || type !== 'commit' || commit === undefined) return undefined;
 
-  const remote = await remoteOf(context, stack, git);
+  const remote = await followedRemoteOf(context, record, git);
   return { commit, git, remote, repository: await openRepository(context, { stack, remote }) };
 }
 

@@ -26,6 +26,7 @@ import { createDeployKey } from '#pki/deploy-key.ts';
 import { recordIn } from '#plan/core/entries.ts';
 import { type CommitRequest, commitProgress, describeDeployed, followingObstacles } from '#plan/stacks/following.ts';
 import { lineageOf } from '#plan/stacks/deployments.ts';
+import { refuseAsParent } from '#plan/stacks/previews.ts';
 import { diffBundle } from './deploy.ts';
 import { basisOfCommit, deployCommit, putText, readCommit } from './commit.ts';
 import { readDeployKey, readText, remoteOf } from './git-logins.ts';
@@ -57,6 +58,8 @@ export interface ConnectInput {
   env_files?: string[] | undefined;
   profiles?: string[] | undefined;
   routes?: GitSource['routes'] | undefined;
+  /** Each commit is first deployed to a clone, as with `rehearse` of `deployStack`. */
+  rehearses?: boolean | undefined;
   /** For HTTPS. */
   token?: string | undefined;
   /** Of the SSH server's key, such as `SHA256:…`. Without it, the key of the first contact is pinned. */
@@ -69,14 +72,20 @@ export interface ConnectInput {
   prune?: boolean;
 }
 
-function gitOf(stack: string, record: Stack | undefined): GitSource {
+/** Returns the repository that a stack follows. Throws `not_found` if there is none. */
+export function gitOf(stack: string, record: Stack | undefined): GitSource {
   if (record?.source?.git) return record.source.git;
   throw new PhotonError('not_found', `the stack ${stack} follows no repository`, {
     next: advise`To connect one: ${commandFor('connectStack', { stack, url: 'URL' })}`,
   });
 }
 
-async function changeGit(context: OpContext, stack: string, change: (git: GitSource) => GitSource): Promise<void> {
+/** Changes the repository's settings in the record of a stack. Throws as `gitOf`. */
+export async function changeGit(
+  context: OpContext,
+  stack: string,
+  change: (git: GitSource) => GitSource,
+): Promise<void> {
   await changeStackRecord(context, stack, (record) => ({ ...record, source: { git: change(gitOf(stack, record)) } }));
 }
 
@@ -178,6 +187,7 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
   const givenSettings = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
   const git: GitSource = { ref: 'HEAD', ...previousSettings, ...givenSettings, url, request: context.random.hex(8) };
   validated('stack', { stack, source: { git } });
+  if (git.rehearses) refuseAsParent(record ?? { stack }, 'a rehearsal');
   if (isSsh) git.host_key = yield* pinHostKey(context, input, before);
   if (isSsh && isDryRun && (newKey || !(await readDeployKey(context, stack))))
     throw new PhotonError('git_denied', 'could not read the repository: the stack has no deploy key yet', {
@@ -295,6 +305,7 @@ export async function* describeFollowing(
   }
   if (status?.posted?.request === git.request && status.posted.problem !== undefined)
     yield note(`commits get no status at the git server: ${status.posted.problem}`);
+  if (status?.previews?.problem !== undefined) yield note(status.previews.problem);
   if (status?.webhook_at !== undefined) yield note(`last webhook: ${status.webhook_at}`);
 }
 

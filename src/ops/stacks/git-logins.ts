@@ -1,11 +1,12 @@
 // Reads the credentials for the repository that a stack follows.
 // Guarantees: a token is returned only for the URL for which a user gave it.
-import type { GitSource } from '#model/core/generated.ts';
+import type { GitSource, Stack } from '#model/core/generated.ts';
 import { gitSecret, type SecretId } from '#model/secrets/secrets.ts';
 import { type GitRemote, parseGitUrl } from '#model/stacks/git.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { hasSecret } from '#ops/store/change.ts';
 import type { DeployKey } from '#pki/deploy-key.ts';
+import { previewedStackOf } from '#plan/stacks/previews.ts';
 
 /** Returns the text of a secret; undefined if it does not exist. */
 export async function readText(context: SecretsContext, id: SecretId): Promise<string | undefined> {
@@ -33,4 +34,11 @@ export async function remoteOf(
   const text = (await readText(context, gitSecret(stack, 'token'))) ?? '';
   // The secret is `URL\nTOKEN`, so that a token is sent only to the URL for which it was given.
   return text.startsWith(`${url}\n`) ? { url, token: text.slice(url.length + 1) } : { url };
+}
+
+/** Returns the repository that a stack follows. A preview has no credentials of its own, and uses those of its parent. */
+export function followedRemoteOf(context: SecretsContext, record: Stack, git: GitSource): Promise<GitRemote> {
+  const parent = previewedStackOf(record);
+  if (parent === undefined) return remoteOf(context, record.stack, git);
+  return remoteOf(context.ofPreviewedStack ?? context, parent, git);
 }

@@ -19,8 +19,10 @@ import {
   type GitRemote,
   isCommitId,
   isHostKey,
+  isPullRequest,
   isRef,
   parseGitUrl,
+  type PullRequest,
   type RepositoryFile,
   repositoryRoot,
 } from '#model/stacks/git.ts';
@@ -266,6 +268,12 @@ export class Repository {
   /** Posts the status of a commit to GitHub or Gitea. Throws `git_denied` if the server refuses it. */
   async postStatus(commit: string, status: CommitStatus): Promise<void> {
     await this.#ask({ type: 'status', commit, status });
+  }
+
+  /** Lists the open pull requests at GitHub or Gitea, except those of forks. */
+  async listPullRequests(): Promise<PullRequest[]> {
+    const { pull_requests: listed } = await this.#ask({ type: 'pull_requests' });
+    return Array.isArray(listed) && listed.every(isPullRequest) ? listed : this.#builders.refuse();
   }
 
   #ask(question: GitQuestion): Promise<Record<string, unknown>> {

@@ -61,6 +61,8 @@ export interface DeployInput extends Consent, DataChoice, Pick<DryRun, 'showValu
    * `timeoutMs`.
    */
   takeOver?: { timeoutMs: number } | undefined;
+  /** Deploys to a clone with the stack's data first, and fails unless that deployment is verified. */
+  rehearse?: boolean | undefined;
   /** What the history shows. Default: files. */
   origin?: DeploymentOrigin;
   /** The number of the deployment that this one changes; 0 for none. Another current one is a `conflict`. */

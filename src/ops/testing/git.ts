@@ -5,7 +5,7 @@ import { archiveRoot, singleFile } from '#api/agent-protocol.ts';
 import { type GitRequest, parseGitRequest } from '#api/git-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { builderRole, isCommitId, type RepositoryFile, repositoryRoot } from '#model/stacks/git.ts';
+import { builderRole, isCommitId, type PullRequest, type RepositoryFile, repositoryRoot } from '#model/stacks/git.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { matchesPattern } from '#plan/stacks/git-tree.ts';
 import { logoUrlOf } from '#plan/stacks/logos.ts';
@@ -21,6 +21,8 @@ export class MemoryGit {
   statusFailure: PhotonError | undefined;
   /** The volumes that images declare. Other images can't be read. */
   imageVolumes: Record<string, string[]> = {};
+  /** The open pull requests of each repository, without those of forks. */
+  pullRequests: PullRequest[] = [];
   readonly requests: (GitRequest & { stack: string | undefined })[] = [];
   /** By URL. The first branch is the default one. */
   readonly #branches = new Map<string, Map<string, string>>();
@@ -57,11 +59,13 @@ export class MemoryGit {
     if (request.type === 'host_key') return { host_key: memoryHostKey };
     if (request.type === 'volumes') return this.imageVolumes;
     if (request.type === 'status') return {};
+    if (request.type === 'pull_requests') return { pull_requests: this.pullRequests };
     if (request.type === 'resolve') {
       const branches = this.#branches.get(request.remote.url);
       if (!branches) throw new PhotonError('git_denied', 'the server has no such repository');
       const ref = request.ref ?? [...branches.keys()][0] ?? '';
-      const commit = isCommitId(ref) ? ref : branches.get(ref);
+      const branch = ref.replace('refs/heads/', '');
+      const commit = isCommitId(ref) ? ref : branches.get(branch);
       if (commit === undefined) throw new PhotonError('not_found', `the repository has no branch or tag ${ref}`);
       return { ref, commit };
     }

@@ -1,7 +1,7 @@
 // Decides which user may make a stack a clone. Pure.
 // Guarantees: a clone gets only the data of a stack whose deployer has created it. No stack with services or data
 // becomes a clone, because a clone is deleted with its data, and no user frees a clone from its confinement.
-import type { Stack } from '#model/core/generated.ts';
+import type { GitSource, Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { stackInName } from './claims.ts';
 import type { Owners } from './owners.ts';
@@ -21,6 +21,15 @@ export function cloneRefusal(
   if (foreign !== undefined) return `a clone of ${foreign} needs the role deployer for that stack`;
   if (clone.by_operator && !hasRole(principal, 'operator')) return 'only an operator sets clone.by_operator';
   return isNameInUse(stack, owners) ? 'services or data have the name of this clone' : undefined;
+}
+
+/**
+ * Returns why a role for stacks must not make this change of a stack's repository, or undefined. Previews are further
+ * stacks, and may give the code of that repository the data of any other.
+ */
+export function previewsRefusal(after: GitSource | undefined, before: GitSource | undefined): string | undefined {
+  if (!after?.previews || (sameJson(after.previews, before?.previews) && after.url === before?.url)) return undefined;
+  return 'previews, and another repository for them, need the role deployer for the cluster';
 }
 
 /** Checks whether a stack has services, or whether a volume that is named after it has data or a consumer. */

@@ -95,11 +95,11 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       variables.version variables.names variables.of_operators inherits
       deployments.version deployments.previous_images deployments.changed_specs source.git.url source.git.ref source.git.path source.git.files
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
-      source.git.generates
+      source.git.generates source.git.rehearses source.git.previews.limit source.git.previews.data_from
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides
       deployment traefik_routes
       clone.of clone.backup clone.awaits_data clone.problem clone.by_operator clone.replaced_hosts clone.allows_internet
-      clone.is_disposable clone.pull_request`,
+      clone.is_disposable clone.pull_request clone.created_for`,
     harmless: `cancelled by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
       backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.stop backup.dump
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at
@@ -113,7 +113,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       previous_images previous.deployment previous.settings previous.secrets settings`,
     harmless: `stack number uid created_at origin.type origin.machine origin.directory origin.commit origin.author
       origin.subject origin.template origin.to origin.rolled_back changed replaced dropped dropped_policies
-      unused_secrets uses_data awaits_images backs_up is_written built_images sets_backup defaults`,
+      unused_secrets uses_data rehearses awaits_images backs_up is_written built_images sets_backup defaults`,
   },
   policy: {
     harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at',

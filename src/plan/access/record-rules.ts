@@ -10,7 +10,7 @@ import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
 import { hasRole, type Principal, type UserRole } from './principal.ts';
 import type { StackScope } from './stack-scope.ts';
-import { cloneRefusal } from './clones.ts';
+import { cloneRefusal, previewsRefusal } from './clones.ts';
 import type { Owners } from './owners.ts';
 
 /** A stored value, which may be invalid. */
@@ -193,7 +193,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
       return keepsVariables ? undefined : 'sets variables.of_operators';
     },
     isSeen: (scope, { ids }) => scope.hasStack(ids['stack']),
-    changeRefusal: () => undefined,
+    changeRefusal: (_scope, after, before) => previewsRefusal(after?.source?.git, before?.source?.git),
   },
   deployment: {
     toWrite: 'deployer',

@@ -49,10 +49,10 @@ export class StackQuotas {
   wait({ resources, service: { name, stack }, slot }: Start): Explained | undefined {
     if (stack === undefined) return undefined;
     const { clusterId, invalid, quotas } = this.#tables;
-    const broken = invalid.get(keyOf(clusterId, 'quota', stack));
+    const broken = invalid.get(keyOf(clusterId, 'quota', this.#quotaNameOf(stack)));
     if (broken)
       return explain('invalid_record', { key: broken.key, problem: 'is invalid, so no instance of its stack starts' });
-    for (const [resource, quota] of limitsOf(quotas.get(stack)?.record)) {
+    for (const [resource, quota] of limitsOf(quotas.get(this.#quotaNameOf(stack))?.record)) {
       const amount = resources?.[resource];
       if (amount === undefined) return explain('quota_needs_resources', { stack, resource });
       const allocation = this.#allocationOf(stack, resource);
@@ -68,8 +68,14 @@ export class StackQuotas {
   /** Counts an instance that the plan starts. */
   add({ resources, service: { name, stack }, slot }: Start): void {
     if (stack === undefined) return;
-    for (const [resource] of limitsOf(this.#tables.quotas.get(stack)?.record))
+    for (const [resource] of limitsOf(this.#tables.quotas.get(this.#quotaNameOf(stack))?.record))
       this.#allocationOf(stack, resource).add(name, slot, resources?.[resource] ?? 0);
+  }
+
+  /** Returns the stack whose quota limits this one. A rehearsal or a preview may use as much as its parent. */
+  #quotaNameOf(stack: string): string {
+    const { clone } = this.#tables.stacks.get(stack)?.record ?? {};
+    return clone?.is_disposable ? clone.of : stack;
   }
 
   /** Returns how much of a resource the assignments of a stack use. The result is cached. */

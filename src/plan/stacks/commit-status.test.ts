@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CommitAttempt, GitSource, StackStatus } from '#model/core/generated.ts';
 import { parseGitUrl } from '#model/stacks/git.ts';
-import { dueStatus, statusUrls } from './commit-status.ts';
+import { apiUrls, dueStatus } from './commit-status.ts';
 
 const at = '2026-12-01T00:00:00Z';
 const git: GitSource = { url: 'https://git.example/ada/shop', ref: 'main', request: '1' };
@@ -41,7 +41,7 @@ test('the attempt of an earlier source is not posted to the new one', () => {
 });
 
 test("the API is on the repository's own server, except for github.com, and never without HTTPS", () => {
-  const urlsOf = (url: string): string[] => statusUrls(parseGitUrl(url), 'c');
+  const urlsOf = (url: string): string[] => apiUrls(parseGitUrl(url), 'statuses/c');
   assert.deepEqual(urlsOf('https://github.com/ada/shop.git'), ['https://api.github.com/repos/ada/shop/statuses/c']);
   assert.deepEqual(urlsOf('https://ada@git.example:3000/gitea/ada/shop/'), [
     'https://git.example:3000/gitea/api/v1/repos/ada/shop/statuses/c',

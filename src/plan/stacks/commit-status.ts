@@ -40,25 +40,25 @@ function isPosted({ commit, description }: DueStatus, request: string, posted: P
 }
 
 /**
- * Returns the URLs to try for the status of a commit: for a server other than github.com, that of Gitea and that of
+ * Returns the URLs to try for a resource of a repository's API: for a server other than github.com, that of Gitea and that of
  * GitHub Enterprise Server. Returns none without HTTPS, or if the path is not that of an owner and a repository.
  */
-export function statusUrls({ host, path, port, scheme, url }: GitUrl, commit: string): string[] {
+export function apiUrls({ host, path, port, scheme, url }: GitUrl, resource: string): string[] {
   const names = path.split('/').filter((name) => name !== '');
   if (scheme !== 'https' || names.length < 2) return [];
 
   const repository = names.slice(-2).join('/');
-  const statuses = `repos/${repository.replace(/\.git$/, '')}/statuses/${commit}`;
-  if (host === 'github.com' && port === 443) return [`https://api.github.com/${statuses}`];
+  const apiPath = `repos/${repository.replace(/\.git$/, '')}/${resource}`;
+  if (host === 'github.com' && port === 443) return [`https://api.github.com/${apiPath}`];
 
   // Gitea may run below a path.
   const root = [new URL(url).origin, ...names.slice(0, -2)].join('/');
-  return [`${root}/api/v1/${statuses}`, `${root}/api/v3/${statuses}`];
+  return [`${root}/api/v1/${apiPath}`, `${root}/api/v3/${apiPath}`];
 }
 
-/** Returns why a server has refused a status, from its HTTP status for each of `statusUrls`. */
-export function describeRefusal(statuses: readonly number[]): string {
+/** Returns why a server has refused a request, from its HTTP status for each of `apiUrls`. */
+export function describeRefusal(statuses: readonly number[], access: 'read' | 'write'): string {
   const denial = statuses.find((status) => status === 401 || status === 403);
-  if (denial !== undefined) return `the token may not write them (the server responds with ${denial})`;
-  return `the server is neither GitHub nor Gitea, or the token may not write them (it responds with ${statuses[0]})`;
+  if (denial !== undefined) return `the token may not ${access} them (the server responds with ${denial})`;
+  return `the server is neither GitHub nor Gitea, or the token may not ${access} them (it responds with ${statuses[0]})`;
 }

@@ -261,7 +261,7 @@ function planDeletions({ origin, prune }: DeploymentRequest, facts: DeploymentFa
 function withComingRecords({ policies, services, state }: DeploymentFacts) {
   const coming = state.history.flatMap((deployment): Pick<Deployment, 'policies' | 'services'> | [] => {
     const { baseline, state: step = 'preparing' } = deployment.status ?? {};
-    if (step === 'preparing' || step === 'backing_up' || step === 'rolling_out') return deployment;
+    if (['preparing', 'rehearsing', 'backing_up', 'rolling_out'].includes(step)) return deployment;
     return step === 'rolling_back' && baseline ? baseline : [];
   });
   const byName = <R extends MTLSPolicy | Service>(records: readonly R[]): R[] => [

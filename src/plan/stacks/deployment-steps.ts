@@ -42,6 +42,7 @@ export interface DeploymentStep {
     | 'begin'
     | 'supersede'
     | 'cancel'
+    | 'rehearsing'
     | 'rolling_out'
     | 'verifying'
     | 'paused'
@@ -62,7 +63,7 @@ export function nextStep(record: Stack | undefined, history: readonly KeptDeploy
   if (state === 'rolling_out' || state === 'rolling_back') return { deployment, type: state };
   if (state === 'verifying_rollback') return { deployment, type: deployment === history[0] ? state : 'supersede' };
   if (deployment.number !== record?.deployment) return { deployment, type: 'supersede' };
-  if (state === 'verifying' || state === 'paused') return { deployment, type: state };
+  if (state === 'rehearsing' || state === 'verifying' || state === 'paused') return { deployment, type: state };
   return state === undefined ? { deployment, type: 'begin' } : undefined;
 }
 
@@ -172,7 +173,9 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
   const neededPulls = isNewStack ? [] : pullsBefore(changed, { ...facts, instances: running });
   const pulls = deployment.awaits_images ? neededPulls.map((pull) => ({ ...pull, is_awaited: true })) : neededPulls;
   const common = { services, uses_data: usesData, baseline };
-  return pulls.length > 0 ? { state: 'preparing', pulls, ...common } : { ...stateAfter(deployment, 'pulls'), ...common };
+  return pulls.length > 0
+    ? { state: 'preparing', pulls, ...common }
+    : { ...stateAfter(deployment, 'pulls'), ...common };
 }
 
 /**

@@ -128,3 +128,14 @@ test('a job starts unless its revision has succeeded, and a new job ignores the 
   assert.deepEqual(jobsAfter('failed', [web, migrate]), ['shop-migrate']);
   assert.deepEqual(jobsAfter('succeeded', [web]), ['shop-migrate']);
 });
+
+test('a change of variables is rehearsed too while the files that it deploys have not passed their rehearsal', () => {
+  const rehearsesAfter = (rehearsed: string | undefined, type: 'files' | 'variables'): boolean | undefined => {
+    const state = stateWith([web]);
+    Object.assign(state.lineage[0] ?? {}, { rehearses: true, status: { ...state.lineage[0]?.status, rehearsed } });
+    return deploy([newWeb], [web], { state, origin: { type } })?.rehearses;
+  };
+  assert.equal(rehearsesAfter(undefined, 'variables'), true);
+  assert.equal(rehearsesAfter('it has passed', 'variables'), undefined);
+  assert.equal(rehearsesAfter(undefined, 'files'), undefined);
+});

@@ -20,9 +20,10 @@ import { pinnedDigestOf } from '#plan/images/reference.ts';
 import { currentRun } from './deploy.ts';
 import { type DeploymentPlan, policiesOf, type RecordChange, serviceChangesOf, servicesOf } from './deployment-plan.ts';
 import { termsDigest, textsOf } from './deployment-records.ts';
-import { backupAfter, hasDeployerInput, type StackState } from './deployments.ts';
+import { backupAfter, hasDeployerInput, keepsFiles, type StackState } from './deployments.ts';
 import { followerOf, sourceAfter } from './following.ts';
 import type { Overrides } from './overrides.ts';
+import { awaitsRehearsal } from './rehearsal.ts';
 import { settingsText } from './settings.ts';
 import type { PlannedTakeover } from './takeover.ts';
 import type { PlannedVariables } from './variables.ts';
@@ -37,6 +38,8 @@ export interface Draft {
   /** The grants that it writes, or deletes. */
   grants: readonly { service: string; after: GrantTerms | undefined }[];
   laterRevisions: boolean | undefined;
+  /** The user has asked for a rehearsal. */
+  rehearse?: boolean | undefined;
   /** Absent if the files stay as they are. */
   files?: DraftFiles;
 }
@@ -119,12 +122,23 @@ function buildRecord(draft: Draft, facts: RecordFacts): Deployment {
   if (facts.version !== undefined) deployment.version = facts.version;
   if (draft.laterRevisions) deployment.later_revisions = true;
   if (origin.type === 'scale') deployment.is_written = true;
+  if (draft.rehearse || buildsOnUnrehearsed(draft)) deployment.rehearses = true;
   if (origin.type === 'commit') deployment.awaits_images = true;
   if (files ? files.backup : current?.sets_backup) deployment.sets_backup = true;
   deployment.previous = previousState(record, secrets.replaced);
   const stored = { deployment, variables: facts.variables, operator: facts.author.created_by };
   deployment.settings = settingsText(stackAfter(record, draft, stored));
   return deployment;
+}
+
+/** Checks whether a deployment would bring files to the stack that still have to pass a rehearsal. */
+function buildsOnUnrehearsed({
+  origin,
+  state: {
+    lineage: [current],
+  },
+}: Draft): boolean {
+  return current !== undefined && awaitsRehearsal(current) && (keepsFiles(origin) || origin.type === 'edit');
 }
 
 /** Returns the names of the planned jobs that need a new run: they are new, or have no current run. */

@@ -4,6 +4,10 @@ import type { Deployment } from '#model/core/generated.ts';
 import type { StatusChange } from '#model/stacks/deployments.ts';
 
 /** Returns the state of a deployment that has ended this step. */
-export function stateAfter(deployment: Pick<Deployment, 'backs_up'>, _done: 'pulls' | 'rehearsal'): StatusChange {
+export function stateAfter(
+  deployment: Pick<Deployment, 'backs_up' | 'rehearses'>,
+  done: 'pulls' | 'rehearsal',
+): StatusChange {
+  if (done === 'pulls' && deployment.rehearses) return { state: 'rehearsing' };
   return { state: deployment.backs_up ? 'backing_up' : 'rolling_out' };
 }

@@ -19,6 +19,7 @@ export const stackTexts: CommandTexts = {
     examples: {
       'Deploy, and wait until all services are ready': 'stack deploy shop',
       'Show what would change': 'stack deploy shop -f compose.yaml -f compose.prod.yaml --dry-run',
+      'Try it on a copy of the data first': 'stack deploy shop --rehearse',
       'Deploy an image at a domain': 'stack deploy blog --image ghost:6 --host blog.example.org',
       'Build the images on this machine first': 'stack deploy shop --build',
       'Deploy each new commit of a git repository':
@@ -48,6 +49,7 @@ export const stackTexts: CommandTexts = {
   'stack clone': {
     summary: 'copy a stack with its data and secrets, without stopping it',
     text: 'The clone reaches neither the internet nor other stacks. Its routes get their own host names and a login, and its cron jobs are paused. `stack delete` deletes it with its data.',
+    args: { name: 'the name of the clone' },
     examples: {
       'Try a change on the real data': 'stack clone shop staging',
       'Look at the data of an earlier backup': 'stack clone shop yesterday --backup 4bba301e',
@@ -112,6 +114,17 @@ export const stackTexts: CommandTexts = {
     text: 'Print the URL and the secret for a webhook of GitHub, GitLab or Gitea, so that each push is deployed at once. Without a webhook, the cluster looks for a new commit every minute.\nFor a URL with a public certificate, add the line `dashboard_host: NAME` with `edit cluster`. The name must point at an ingress node that runs a controller.',
     examples: { 'Print them': 'stack webhook shop' },
     guides: ['git'],
+  },
+  'stack previews': {
+    summary: 'give each pull request a preview',
+    text: 'With `on`, each pull request into the branch that the stack follows gets a clone with its own URL, which the status of its commit links to. Each push updates it, and it is deleted with its data when the pull request is closed. Forks get none. The stack needs a token for GitHub or Gitea.\nA preview has no data and no secret of the stack, unless --data-from names it. `on` replaces all earlier options, and `off` deletes the previews. Without either, this lists them.',
+    args: { state: 'turn the previews on or off' },
+    examples: {
+      'Turn them on': 'stack previews shop on',
+      'Start each with a copy of staging': 'stack previews shop on --data-from staging --limit 5',
+      'List them': 'stack previews shop',
+    },
+    guides: ['staging'],
   },
   'stack pause': {
     summary: 'stop deploying new commits',

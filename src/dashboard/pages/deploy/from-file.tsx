@@ -28,6 +28,7 @@ export default function FromFile() {
   const [typedStack, setTypedStack] = useState(useSearchParams()[0].get('stack'));
   const [files, setFiles] = useState(draft ?? [{ path: 'compose.yaml', text: '' }]);
   const [prune, setPrune] = useState(false);
+  const [rehearse, setRehearse] = useState(false);
   const ownStack = useOwnStack();
   const text = files[0]?.text ?? '';
   const stack = typedStack ?? /^name: *["']?([a-z0-9-]+)["']? *$/m.exec(text)?.[1] ?? ownStack ?? '';
@@ -45,8 +46,8 @@ export default function FromFile() {
       look="primary"
       title={`Deploy ${stack}`}
       operation="deployStack"
-      input={input}
-      command={commandLine('deployFiles', { stack, files: input.bundle.names, prune })}
+      input={{ ...input, rehearse }}
+      command={commandLine('deployFiles', { stack, files: input.bundle.names, prune, rehearse })}
       isDisabled={!isComplete}
       {...callbacks}
       onDone={(deployed) => {
@@ -68,7 +69,10 @@ export default function FromFile() {
           />
           <Editor files={files} dryRun={dryRun} onChange={(changed) => setFiles((draft = changed))} />
           {!hasManifests && (
-            <CheckField label="Delete services that are no longer in the file" checked={prune} onChange={setPrune} />
+            <>
+              <CheckField label="Delete services that are no longer in the file" checked={prune} onChange={setPrune} />
+              <CheckField label="Rehearse on a copy of the data first" checked={rehearse} onChange={setRehearse} />
+            </>
           )}
         </div>
         <Review dryRun={dryRun} empty={hint[0]} hint={hint[1]} />

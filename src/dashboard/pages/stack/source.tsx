@@ -12,6 +12,7 @@ import { Facts, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
 import { BuildLog } from './build-log.tsx';
+import { Previews } from './previews.tsx';
 
 type Sources = Required<NonNullable<RecordOf<'stack'>['source']>>;
 type Attempt = NonNullable<RecordOf<'stack-status'>['attempt']>;
@@ -26,8 +27,14 @@ const tones = {
   needs_grant: 'warn',
 } as const;
 
-export default function Source({ record: { source, stack } }: { record: RecordOf<'stack'> }) {
-  if (source?.git) return <Repository stack={stack} git={source.git} />;
+export default function Source({ record: { clone, source, stack } }: { record: RecordOf<'stack'> }) {
+  if (source?.git)
+    return (
+      <>
+        <Repository stack={stack} git={source.git} />
+        {!clone?.is_disposable && <Previews stack={stack} settings={source.git.previews} />}
+      </>
+    );
   return source?.template && <Template stack={stack} template={source.template} />;
 }
 
@@ -43,6 +50,7 @@ function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
     'Branch or tag': git.ref,
     Directory: git.path,
     'New commits': git.paused ? <Status tone="warn">Paused by {git.paused.by}</Status> : 'Are deployed',
+    Rehearsal: git.rehearses && 'Each commit is tried on a copy of the data first',
     'Commit status': status?.posted?.problem && `Not posted: ${status.posted.problem}`,
     'Last webhook': status?.webhook_at && <Time at={status.webhook_at} />,
   };

@@ -27,6 +27,8 @@ export const tour: Tour = async (ops, cluster) => {
   assert.equal((await collect(ops.connectStack(context, { stack, url }))).result.commit, commit);
   assert.equal((await collect(ops.diffRepository(context, { stack, url }))).result.changes[0]?.action, 'create');
   assert.deepEqual((await collect(ops.buildLog(context, { stack }))).events, [{ type: 'build_output', text: 'built' }]);
+  assert.match((await ops.setPreviews(context, { stack, state: 'on' })).summary, /without data or secrets/);
+  assert.deepEqual((await ops.listPreviews(context, { stack })).previews, []);
   await ops.pauseStack(context, { stack });
   const { request } = await ops.resumeStack(context, { stack });
   assert.equal((await ops.stackWebhook(context, { stack })).url, 'https://cloud.example/v1/webhooks/shop');

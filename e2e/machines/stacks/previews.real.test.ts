@@ -1,0 +1,275 @@
+// Rehearsals and previews of a shop with PostgreSQL, whose pull requests are in a real Gitea.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { after, afterEach, before, test } from 'node:test';
+import { databaseImages } from '#testing/database-images.ts';
+import { type Gitea, startGitea } from '#testing/gitea.ts';
+import { entering } from '#testing/net.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
+import type { CommitAttempt, StackStatus } from '#model/core/generated.ts';
+import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { containerOf, type DatabaseCommands, databaseCommands, psql } from '#e2e/machines/databases.ts';
+import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
+
+let cluster: InstalledCluster;
+let commands: DatabaseCommands;
+let gitea: Gitea;
+let repository: Awaited<ReturnType<Gitea['createRepository']>>;
+
+const appImage = 'localhost/shop:1';
+const password = 'password-of-production';
+const customers = 'ada@example.org\nada@example.org\nbob@example.org';
+const createTable = 'CREATE TABLE IF NOT EXISTS customers (email text)';
+const addColumn = `${createTable}; ALTER TABLE customers ADD COLUMN IF NOT EXISTS note text`;
+/** Its one page lists the customers. */
+const appDockerfile = `FROM ${databaseImages.postgres}
+COPY --from=${busyboxImage} /bin/busybox /bin/busybox
+RUN mkdir -p /www/cgi-bin && cd /www/cgi-bin && printf '%s\\n' '#!/bin/sh' 'echo Content-Type: text/plain; echo' \\
+  'psql "$URL" -Atc "SELECT email FROM customers ORDER BY 1" 2>&1' >index.cgi && chmod +x index.cgi
+`;
+
+/** Returns the compose file of the shop. `more` adds services and top-level keys. */
+function composeOf(migration: string, more: { services?: object; volumes?: object; networks?: object } = {}): string {
+  const environment = { URL: 'postgres://postgres:${DB_PASSWORD}@db/postgres' };
+  const app = { image: appImage, init: true, environment };
+  const services = {
+    db: {
+      image: databaseImages.postgres,
+      environment: { POSTGRES_PASSWORD: '${DB_PASSWORD}' },
+      volumes: ['data:/var/lib/postgresql/data'],
+      healthcheck: { test: ['CMD', 'pg_isready', '--host=127.0.0.1'], interval: '2s' },
+    },
+    migrate: {
+      ...app,
+      entrypoint: ['sh', '-c', psql(migration, '$$URL')],
+      depends_on: { db: { condition: 'service_healthy' } },
+    },
+    web: {
+      ...app,
+      entrypoint: ['busybox', 'httpd', '-f', '-p', '8080', '-h', '/www'],
+      expose: [8080],
+      depends_on: { migrate: { condition: 'service_completed_successfully' } },
+      'x-photoncloud': { drain_s: 1, routes: [{ host: 'shop.test' }] },
+    },
+  };
+  return JSON.stringify({
+    ...more,
+    services: { ...services, ...more.services },
+    volumes: { data: {}, ...more.volumes },
+  });
+}
+
+const built = { build: '.', healthcheck: { test: ['CMD', '/busybox', 'true'], interval: '2s' }, init: true };
+const dockerfile = 'FROM scratch\nCOPY busybox version /\nCMD ["/busybox", "sleep", "9999"]\n';
+
+before(async () => {
+  cluster = await installCluster({ name: 'previews', machines: [{ roles: 'ingress' }] });
+  commands = databaseCommands(cluster);
+  const { first, net } = cluster;
+  const giteaHost = await net.addHost('gitea', 50);
+  [gitea] = await Promise.all([startGitea(giteaHost), addDatabaseImages([first], ['postgres'])]);
+  await first.must('mkdir -p /etc/ssl/certs; cat >>/etc/ssl/certs/ca-certificates.crt', { input: gitea.caPem });
+  await first.must(`docker build --tag ${appImage} -`, { input: appDockerfile });
+  repository = await gitea.createRepository('shop');
+
+  await commands.ctl('backup', 'target', 'add', 'local', '/srv/backups');
+  await first.must('photoncloud-ctl env set stack/shop DB_PASSWORD', { input: password });
+  const { code, output } = await deployFile(composeOf(createTable));
+  assert.equal(code, 0, output);
+  const rows = customers.split('\n').map((email) => `('${email}')`);
+  await commands.inApp('shop-web', psql(`INSERT INTO customers VALUES ${rows.join()}`));
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(async () => {
+  await gitea?.close();
+  await cluster?.stop();
+});
+
+async function deployFile(compose: string, ...flags: string[]): Promise<{ code: number | null; output: string }> {
+  const file = '/srv/shop/compose.yaml';
+  await cluster.first.write(file, compose);
+  const { code, stderr, stdout } = await cluster.admin.ctl(['stack', 'deploy', 'shop', '-f', file, ...flags]);
+  console.log(stdout + stderr);
+  return { code, output: stdout + stderr };
+}
+
+const curl = 'curl -sS -kL --connect-to ::127.0.0.1:';
+const columns = () =>
+  commands.inApp(
+    'shop-web',
+    psql("SELECT attname FROM pg_attribute WHERE attrelid = 'customers'::regclass AND attnum > 0"),
+  );
+const productionContainers = () => cluster.first.must(`echo ${containerOf('shop-web')} ${containerOf('shop-db')}`);
+
+/** Waits until a stack has no record, container or volume. */
+function untilDeleted(stack: string): Promise<boolean> {
+  return waitFor(`the deletion of ${stack}`, async () => {
+    assert.equal(await readRecord(cluster, `stacks/${stack}`), undefined);
+    const names = await cluster.first.must("docker ps --all --format '{{.Names}}'; docker volume ls --quiet");
+    assert.doesNotMatch(names, new RegExp(`${stack}[-_]`));
+    return true;
+  });
+}
+
+function outcomeOf(stack: string, commit: string): Promise<CommitAttempt> {
+  return waitFor(`the outcome of ${commit} in ${stack}`, async () => {
+    const { attempt } = (await readRecord<StackStatus>(cluster, `status/stacks/${stack}`)) ?? {};
+    const { previews } = (await readRecord<StackStatus>(cluster, 'status/stacks/shop')) ?? {};
+    const hasEnded = attempt?.commit === commit && ['deployed', 'failed', 'needs_grant'].includes(attempt.state);
+    assert.ok(hasEnded, JSON.stringify({ attempt, previews }));
+    return attempt;
+  });
+}
+
+/** Waits until a preview has deployed a commit, and returns the URL in the commit's status. */
+async function previewUrlOf(stack: string, commit: string): Promise<string> {
+  const { state } = await outcomeOf(stack, commit);
+  assert.equal(state, 'deployed', (await cluster.admin.ctl(['stack', 'status', stack])).stderr);
+  const { target_url: url } = await waitFor('the status of the commit', async () =>
+    (await repository.statuses(commit)).find(({ context, status }) => context.endsWith(stack) && status === 'success'),
+  );
+  return url;
+}
+
+async function visitPreview(stack: string, url: string): Promise<string> {
+  const secret = (await cluster.admin.ctl(['secret', 'show', 'clone-password', '--stack', stack])).stdout.trim();
+  return (await cluster.first.must(`${curl} --fail --location-trusted --user clone:${secret} ${url}`)).trim();
+}
+
+test("a migration that fails only on production's rows is caught by a rehearsal, and no visitor notices", async () => {
+  const containers = await productionContainers();
+  const visitor = cluster.first.start(
+    `until [ -e /tmp/leave ]; do ${curl} http://shop.test/ 2>&1 | paste -sd ' '; sleep 0.2; done`,
+  );
+
+  const migration = `${addColumn}; COMMIT; CREATE UNIQUE INDEX ON customers (email)`;
+  const { code, output } = await deployFile(composeOf(migration), '--rehearse');
+  await cluster.first.must('touch /tmp/leave');
+  assert.equal(code, 1);
+  assert.match(output, /its rehearsal has failed.*nothing was changed/);
+  assert.match(output, /Key \(email\)=\(ada@example.org\) is duplicated/);
+
+  const pages = (await visitor.ended).stdout.trim().split('\n');
+  assert.deepEqual(new Set(pages), new Set([customers.replaceAll('\n', ' ')]));
+  assert.equal(await columns(), 'email');
+  assert.equal(await productionContainers(), containers);
+});
+
+test('a change that nothing tests fails its rehearsal, and says so', async () => {
+  const worker = { image: busyboxImage, init: true, command: ['sleep', '9999'] };
+  const { code, output } = await deployFile(composeOf(createTable, { services: { worker } }), '--rehearse');
+  assert.equal(code, 1);
+  assert.match(output, /no job, health check or route tests worker/);
+  assert.equal(await readRecord(cluster, 'services/shop-worker'), undefined);
+});
+
+test('a commit with a built image is deployed after its rehearsal, whose clone is deleted', async () => {
+  await repository.push('Add notes', {
+    'compose.yaml': composeOf(addColumn, { services: { built } }),
+    Dockerfile: dockerfile,
+    busybox: Buffer.from(await cluster.first.must('base64 -w0 /bin/busybox'), 'base64'),
+    version: 'main',
+  });
+  const token = await gitea.createToken('cluster', 'write:repository');
+  const flags = ['--from', repository.https, '--token-file', '-', '--prune', '--rehearse'];
+  const { code, stderr, stdout } = await cluster.admin.ctl(['stack', 'deploy', 'shop', ...flags], token);
+  const { secret, url } = JSON.parse((await cluster.admin.ctl(['stack', 'webhook', 'shop', '-o', 'json'])).stdout);
+  await repository.addWebhook(url, secret);
+
+  assert.equal(code, 0, stdout + stderr);
+  assert.match(
+    await commands.ctl('stack', 'status', 'shop'),
+    /the rehearsal has verified (migrate, built|built, migrate)/,
+  );
+  assert.equal(await columns(), 'email\nnote');
+  await untilDeleted('shop-rehearsal');
+});
+
+test("a hostile preview reaches neither production's data nor a mail server, and a fork gets none", async (t) => {
+  const mailHost = await cluster.net.addHost('mail', 51);
+  const [enter, where] = entering(mailHost.netns);
+  const smtp = "require('net').createServer((socket) => socket.on('error', () => {}).end('220 mail')).listen(25)";
+  const mailServer = spawn(enter, [where, process.execPath, '-e', smtp], { signal: t.signal });
+  mailServer.on('error', () => undefined);
+
+  await commands.ctl('stack', 'previews', 'shop', 'on', '--limit', '1');
+  await repository.git('switch', '--create', 'hostile');
+  const thief = { image: appImage, init: true, entrypoint: ['sleep', '9999'], environment: ['DB_PASSWORD'] };
+  const commit = await repository.push('Steal the data', {
+    'compose.yaml': composeOf(addColumn, {
+      services: { built, thief: { ...thief, volumes: ['loot:/loot'], networks: ['default', 'shop'] } },
+      volumes: { loot: { name: 'shop_data' } },
+      networks: { shop: { name: 'shop_default' } },
+    }),
+    version: 'first',
+  });
+  assert.equal(await repository.openPullRequest('hostile'), 1);
+  await repository.git('push', await repository.fork('mallory'), 'hostile');
+  await repository.openPullRequest('mallory:hostile');
+  // With this ref, a reader of the repository opens a pull request without a fork.
+  await repository.git('push', repository.https, 'HEAD:refs/for/main/topic');
+
+  const url = await previewUrlOf('shop-pr-1', commit);
+  assert.equal(await visitPreview('shop-pr-1', url), '');
+  assert.equal(await cluster.first.must(`${curl} -o /dev/null -w '%{http_code}' ${url}`), '401');
+  const listed = await commands.ctl('stack', 'previews', 'shop');
+  assert.deepEqual(listed.match(/#\d+/g), ['#1'], listed);
+
+  const addresses = await cluster.first.must(
+    `docker inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}' ${containerOf('shop-db')}`,
+  );
+  const reach = (hosts: string) => `timeout 5 busybox nc ${mailHost.ip} 25 </dev/null || true
+    for host in ${hosts}; do
+      PGCONNECT_TIMEOUT=3 ${psql('SELECT max(email) FROM customers', `postgres://postgres:${password}@$host/postgres`)} || true
+    done`;
+  assert.equal(await commands.inApp('shop-web', reach('db')), '220 mailbob@example.org');
+  assert.equal(
+    await commands.inApp('shop-pr-1-thief', reach(`db shop-db ${cluster.first.ip} ${addresses.trim()}`)),
+    '',
+  );
+  assert.equal(await commands.inApp('shop-pr-1-thief', 'ls -A /loot'), '');
+  assert.ok(!(await commands.inApp('shop-pr-1-thief', 'env')).includes(password));
+});
+
+test('each push updates a preview, and one that asks for more than a clone may have fails', async () => {
+  await previewUrlOf('shop-pr-1', await repository.push('Change it', { version: 'second' }));
+  assert.equal(
+    await cluster.first.must(`docker exec ${containerOf('shop-pr-1-built')} /busybox cat /version`),
+    'second',
+  );
+
+  const thief = { image: busyboxImage, network_mode: 'host', volumes: ['loot:/loot'] };
+  const compose = composeOf(addColumn, {
+    services: { thief },
+    volumes: { loot: { name: 'shop_data', external: true } },
+  });
+  const { state } = await outcomeOf('shop-pr-1', await repository.push('Try harder', { 'compose.yaml': compose }));
+  assert.equal(state, 'failed');
+  assert.match(await commands.ctl('stack', 'status', 'shop-pr-1'), /shop_data/);
+});
+
+test('a pull request waits for a free place, which a closed one leaves without a trace', async () => {
+  await repository.git('switch', '--create', 'cart', 'main');
+  const commit = await repository.push('Add a cart', { version: 'cart' });
+  assert.equal(await repository.openPullRequest('cart'), 4);
+  await waitFor('the note', async () =>
+    /Waiting for a free place: #4$/m.test(await commands.ctl('stack', 'previews', 'shop')),
+  );
+  assert.deepEqual(await repository.statuses(commit), []);
+
+  await repository.closePullRequest(1);
+  await commands.ctl('stack', 'previews', 'shop', 'on', '--limit', '1', '--data-from', 'shop');
+  await untilDeleted('shop-pr-1');
+});
+
+test('a preview starts with the data that was chosen for it, and writes only to its copy', async () => {
+  const commit = await repository.git('rev-parse', 'HEAD');
+  await waitFor('the data', async () => (await readRecord<StackStatus>(cluster, 'status/stacks/shop-pr-4'))?.attempt);
+  assert.equal(await visitPreview('shop-pr-4', await previewUrlOf('shop-pr-4', commit)), customers);
+  await commands.inApp('shop-pr-4-web', psql('DELETE FROM customers'));
+
+  await repository.closePullRequest(4);
+  await untilDeleted('shop-pr-4');
+  assert.equal((await cluster.first.must(`${curl} http://shop.test/`)).trim(), customers);
+});

@@ -1,0 +1,81 @@
+// Decides what the rehearsal of a deployment has shown, and how long its clone stays. Pure.
+// Guarantees: a rehearsal passes only if a job, a health check or the probe of a route has tested a change.
+import { healthOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/apps/revision.ts';
+import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
+import { listed } from '#model/core/phrases.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { describeStatus, hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
+import { verifiedRouteOf } from '#plan/apps/rollouts/verify-request.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
+import { awaitedOf } from './deploy.ts';
+import { servicesIn } from './deployment-records.ts';
+
+/** How long the clone of a failed rehearsal stays, so that a user can read its logs. */
+export const failedRehearsalStaysMs = 900_000;
+
+export const rehearsalName = (stack: string): string => `${stack}-rehearsal`;
+
+/** Checks whether the files of a deployment still have to pass a rehearsal. */
+export function awaitsRehearsal({ rehearses, status }: KeptDeployment): boolean {
+  return rehearses === true && status?.rehearsed === undefined;
+}
+
+/** Checks whether a clone is that of a running rehearsal, or of one that has just failed. `latest`: of its parent. */
+export function keepsRehearsal({ clone }: Stack, latest: KeptDeployment | undefined, nowMs: number): boolean {
+  if (!latest?.status || latest.uid !== clone?.created_for || !awaitsRehearsal(latest)) return false;
+
+  const { since, state } = latest.status;
+  if (!hasOutcome(latest.status)) return true;
+  return state === 'failed' && Math.abs(nowMs - (parseTimestamp(since) ?? 0)) < failedRehearsalStaysMs;
+}
+
+export type Verdict =
+  | { type: 'passed'; summary: string }
+  | { type: 'failed'; failure: NonNullable<DeploymentStatus['failure']> }
+  | { type: 'unchecked'; why: string };
+
+/**
+ * Evaluates the ended deployment of the new files in a clone, which is undefined if they have changed nothing there.
+ * `before`: the clone's deployment of the running files. The texts name the services as the compose files do.
+ */
+export function evaluateRehearsal(
+  rehearsed: KeptDeployment | undefined,
+  before: KeptDeployment | undefined,
+  tables: Pick<ClusterTables, 'meta'>,
+): Verdict {
+  const unchanged: Verdict = { type: 'unchecked', why: 'the change replaces nothing that runs in a clone' };
+  if (!rehearsed) return unchanged;
+
+  const { jobs = [], stack, status } = rehearsed;
+  if (status?.state !== 'succeeded')
+    return { type: 'failed', failure: status?.failure ?? { message: describeStatus(status) } };
+  if (status.unverified) return { type: 'unchecked', why: 'a route of the clone fails, as it did before the change' };
+
+  const previous = servicesIn(before?.services);
+  const isChanged = (service: Service): boolean => {
+    const stored = previous.get(service.name);
+    return !stored || revisionOf(stored) !== revisionOf(service);
+  };
+  const isChecked = (service: Service): boolean => {
+    if (service.kind === 'job') return awaitedOf(service) === 'run' && jobs.includes(service.name);
+    if (service.stopped || service.replicas === 0) return false;
+    // With `image`, the controller does not know whether the image has a check.
+    return !['image', 'none'].includes(healthOf(service).type) || verifiedRouteOf(tables, service) !== undefined;
+  };
+  const namesOf = (services: readonly Service[]): string =>
+    listed(services.map(({ name }) => name.slice(stack.length + 1)));
+
+  const changed = [...servicesIn(rehearsed.services).values()].filter(
+    (service) => isChanged(service) && !isInternalJob(service),
+  );
+  const checked = changed.filter(isChecked);
+  const unchecked = changed.filter((service) => !checked.includes(service));
+  if (changed.length === 0) return unchanged;
+  if (checked.length === 0)
+    return { type: 'unchecked', why: `no job, health check or route tests ${namesOf(unchecked)}` };
+
+  const gap = unchecked.length > 0 ? `, but nothing has tested ${namesOf(unchecked)}` : '';
+  return { type: 'passed', summary: `the rehearsal has verified ${namesOf(checked)}${gap}` };
+}

@@ -50,6 +50,8 @@ const shop = {
   },
   secrets: { key: { external: true } },
   volumes: { data: {}, pages: { name: 'pages' } },
+  // A clone needs no schedule.
+  'x-photoncloud': { backup: { enabled: false } },
 };
 
 const ctl = (line: string): Promise<string> => on.ctl(...line.split(' '));
@@ -129,6 +131,9 @@ before(async () => {
   await first.write(file, JSON.stringify(shop));
   await ctl(`stack deploy shop -f ${file} --allow-host-access ${wait}`);
   await write('shop', 'first');
+  await waitFor('the anonymous volume to count as data', async () =>
+    JSON.stringify(await readRecord(cluster, 'volumes/shop-web/0')).includes('.at.cache'),
+  );
   await ctl('backup target add near /srv/backups');
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -154,7 +159,7 @@ test('a clone has all data of a stack that keeps running, and their writes stay 
 });
 
 test('its route has its own host name, and asks for its password', async () => {
-  const password = (await ctl('secret show clone-password --stack staging')).trim();
+  const password = (await cluster.first.must('photoncloud-ctl secret show clone-password --stack staging')).trim();
   const statusOf = (host: string, flags = ''): Promise<string> =>
     cluster.first.must(`curl -s -o /dev/null -w '%{http_code}' -H 'Host: ${host}' ${flags} 127.0.0.1/healthz`);
   assert.equal(await statusOf('staging-shop.example.org'), '401');
@@ -162,13 +167,7 @@ test('its route has its own host name, and asks for its password', async () => {
   assert.equal(await statusOf('shop.example.org'), '200');
 });
 
-test("a hostile clone reaches neither the original's data nor a mail server, which another stack does", async () => {
-  await cluster.first.write('/srv/other/compose.yaml', JSON.stringify({ services: { web: { image: busyboxImage } } }));
-  await ctl(`stack deploy other -f /srv/other/compose.yaml ${wait}`);
-  await waitFor('every way to be open to an ordinary stack', async () => {
-    assert.equal((await reachedBy('other-web')).length, 9, (await reachedBy('other-web')).join());
-    return true;
-  });
+test("a hostile clone reaches neither the original's data nor a mail server", async () => {
   assert.deepEqual(await reachedBy('staging-web'), []);
 
   // Its files now ask for the original's network, volume and directory.
@@ -183,6 +182,13 @@ test("a hostile clone reaches neither the original's data nor a mail server, whi
   await ctl(`stack deploy staging -f /srv/shop/hostile.yaml --allow-host-access ${wait}`);
   assert.deepEqual(await reachedBy('staging-thief'), []);
   assert.equal(await on.inApp('staging-thief', 'ls /stolen; cat /uploads/note'), 'tried');
+});
+
+test('an ordinary stack gets a response on each of these ways', async () => {
+  await cluster.first.write('/srv/other/compose.yaml', JSON.stringify({ services: { web: { image: busyboxImage } } }));
+  await ctl(`stack deploy other -f /srv/other/compose.yaml ${wait}`);
+  const ways = await reachedBy('other-web');
+  assert.equal(ways.length, 9, ways.join());
 });
 
 test('the deletion of a clone removes its volumes, and nothing of the original', async () => {

@@ -155,7 +155,7 @@ function BackupField({ onChange, stack, value }: { stack: string; value: string;
   );
 }
 
-/** Says of a clone what it is a copy of, and where its password is. */
+/** Shows what a clone is a copy of, and where its password is. */
 export function CloneNotice({ record }: Pick<OfStack, 'record'>) {
   if (!record?.clone) return null;
   const { allows_internet: allowsInternet, of } = record.clone;

@@ -73,6 +73,7 @@ before(async () => {
   await first.must(`docker build --tag ${appImage} -`, { input: appDockerfile });
   repository = await gitea.createRepository('shop');
 
+  await first.must('mkdir /srv/backups');
   await commands.ctl('backup', 'target', 'add', 'local', '/srv/backups');
   await first.must('photoncloud-ctl env set stack/shop DB_PASSWORD', { input: password });
   const { code, output } = await deployFile(composeOf(createTable));

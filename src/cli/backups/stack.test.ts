@@ -11,17 +11,19 @@ import { collect, putAs, settle } from '#ops/testing/context.ts';
 const at = '2025-01-01T00:00:00Z';
 
 /** Deploys the stack `shop` with the services `shop` and `db` twice, with the backup 5f0c1a2e in between. */
-async function start(t: TestContext, run: { run?: string } = { run: 'shop/5f0c1a2e' }) {
+async function start(t: TestContext, { isWhole = true, privileged = false } = {}) {
+  const run = isWhole ? { run: 'shop/5f0c1a2e' } : {};
   const project = await stackProject(t);
   const { context } = project;
   const put = (kind: Parameters<typeof keyOf>[1], ids: string[], record: object) =>
     putAs(context, keyOf('demo', kind, ...ids), record);
   const deploy = (tag: number) => {
     const services = {
-      shop: { image: `localhost/shop:${tag}`, volumes: ['shop:/data'] },
+      shop: { image: `localhost/shop:${tag}`, volumes: ['shop:/data'], privileged },
       db: { image: 'localhost/store:1', volumes: ['db:/data'] },
     };
-    return project.deploy({ 'compose.yaml': JSON.stringify({ services, volumes: { shop: null, db: null } }) });
+    const files = { 'compose.yaml': JSON.stringify({ services, volumes: { shop: null, db: null } }) };
+    return project.deploy(files, '--allow-host-access');
   };
   await deploy(1);
   await deploy(2);
@@ -43,7 +45,7 @@ async function start(t: TestContext, run: { run?: string } = { run: 'shop/5f0c1a
   }
   const { uid } = (await readRecord(context, 'deployment', ['shop', '1'])) ?? assert.fail();
   const backup = { stack: 'shop', backup_id: '5f0c1a2e', trigger: 'user', created_at: at, ended_at: at, parts };
-  if (run.run) await put('stack-backup', ['shop', '5f0c1a2e'], { ...backup, deployment: 1, deployment_uid: uid });
+  if (isWhole) await put('stack-backup', ['shop', '5f0c1a2e'], { ...backup, deployment: 1, deployment_uid: uid });
   return { ...project, put };
 }
 
@@ -60,7 +62,7 @@ test('the name of a stack means the stack, although it has a service of that nam
 });
 
 test('a stack with only separate backups is restored from those, and the question says how far apart they are', async (t) => {
-  const { context } = await start(t, {});
+  const { context } = await start(t, { isWhole: false });
   await expect(run(context, ['backup', 'restore', 'shop']), 2, /separate backups of its services.*within 18m/s);
   await expect(run(context, ['backup', 'restore', 'shop', '--with-deployment', '--yes']), 2, /lacks the deployment/);
 });
@@ -98,4 +100,11 @@ test('a stack rolls back only once all its data is replaced, and an interrupted 
     (await moves()).map(({ restore }) => restore?.held_deployment),
     [2, 2],
   );
+});
+
+test('no data is replaced if the rollback lacks its grant', async (t) => {
+  const { context, record } = await start(t, { privileged: true });
+  const restoring = collect(restoreStack(context, { stack: 'shop', withDeployment: true, confirm: true }));
+  await assert.rejects(settle(context, restoring), /host access of shop-shop is not granted/);
+  assert.deepEqual([await readRecords(context, 'move'), (await record())?.deployment], [[], 2]);
 });

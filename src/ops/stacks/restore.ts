@@ -12,7 +12,6 @@ import type { OpContext } from '#ops/core/context.ts';
 import { follow } from '#ops/core/stream.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import { readContent, recordOrEmpty } from './record.ts';
 import { rollbackStack } from './redeploy.ts';
 import { stackRows, waitDeployed } from './wait.ts';
 import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
@@ -122,8 +121,7 @@ async function startOrContinue(
     return { moves: underWay, rollsBackTo: isHeld ? source.record.deployment : undefined };
   }
 
-  // Once the data is replaced, the stack could not start without these files.
-  if (deployment !== undefined) await readContent(context, await recordOrEmpty(context, stack), deployment);
+  if (deployment !== undefined) await checkRollback(context, source, deployment, input);
 
   const seeded = { ...snapshot, nonce: context.random.hex(8) };
   const options = {
@@ -209,6 +207,31 @@ function earlierDeployment(tables: ClusterTables, { parts, record }: Source): nu
       throw refusal(stack, `the revision of ${name} that must load its dump is deleted`, rollBackFirst);
   }
   return number;
+}
+
+/**
+ * Throws as the rollback would, as the stack cannot start without it once its data is replaced. A database that refuses
+ * the earlier image does not count: the restore replaces its data first.
+ */
+async function checkRollback(
+  context: RestoreContext,
+  { parts, record: { stack } }: Source,
+  to: number,
+  { confirmed = [], laterRevisions = false }: Consent,
+): Promise<void> {
+  const input = { stack, to, laterRevisions };
+  let needsGrant = false;
+  try {
+    for await (const event of rollbackStack(context, { ...input, dryRun: true }))
+      if (event.type === 'preview') needsGrant = event.preview.host_access.length > 0;
+  } catch (thrown) {
+    const where = thrown instanceof PhotonError && thrown.code === 'invalid_argument' ? thrown.where : undefined;
+    if (!parts.some(({ service, snapshot }) => where === `service/${service}` && snapshot?.content === 'dump'))
+      throw thrown;
+  }
+
+  // Unlike a dry run, a refused rollback stores the variables that the operator must see.
+  if (needsGrant && confirmed.length === 0) await follow(rollbackStack(context, input), () => undefined);
 }
 
 /** Returns the error that says what a restore would do, and asks for a confirmation. */

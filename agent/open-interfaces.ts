@@ -306,6 +306,8 @@ function createHandlerParts(config: AgentConfig, shared: SharedParts, opened: Op
     named: featureOf(drivers, 'directories'),
     oneShots: featureOf(drivers, 'oneShots'),
     oldContainers: featureOf(drivers, 'oldContainers'),
+    freezer: drivers.find(({ engine }) => engine?.freezer)?.engine?.freezer,
+    deadlines: new Deadlines(config.data_dir, isAgentUnit()),
     askKeys: (orderId: string) => (asking ? askBackupKeys(asking, orderId) : Promise.reject(noController)),
     reachRepository: (orderId: string, signal: AbortSignal) =>
       asking ? reachRepository(asking, orderId, signal) : () => Promise.reject(noController),

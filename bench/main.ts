@@ -14,6 +14,7 @@ import { databaseFailover } from './database-failover.ts';
 import { floatingAddress } from './floating-address.ts';
 import { move } from './move.ts';
 import { replaceTable, tablesOf } from './page.ts';
+import { pause } from './pause.ts';
 import { planning } from './planning.ts';
 import { replicas } from './replicas.ts';
 import { routes } from './server/routes.ts';
@@ -32,6 +33,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   'database-failover': databaseFailover,
   move,
   clone,
+  pause,
   planning,
 };
 

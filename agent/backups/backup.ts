@@ -2,7 +2,7 @@
 // Guarantees: a failed dump or `before` leaves no snapshot. `after` runs once `before` has begun, even after a failure.
 // A snapshot is deleted only after a newer one was saved, which lacks no volume that has ever existed.
 import { createHash, type Hash } from 'node:crypto';
-import { chmod, lstat, open } from 'node:fs/promises';
+import { chmod, lstat, open, stat } from 'node:fs/promises';
 import { unusable } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
 import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
@@ -25,8 +25,9 @@ import {
 import type { UnitSpec } from '#platform/ports.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';
-import type { Snapshot } from '#platform/system/restic.ts';
+import type { BackupOptions, Snapshot } from '#platform/system/restic.ts';
 import { type Databases, findDatabases, type SqliteFile, sqliteProblems, undumpedMongo } from './databases.ts';
+import type { PausedPart } from './pause.ts';
 import type { Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
 import {
@@ -42,6 +43,8 @@ import {
 import { copyTogether } from './sqlite.ts';
 
 const startMs = 60_000;
+/** A first pass that began longer ago is repeated before a pause, so that little is left to save during it. */
+const staleAfterMs = 30_000;
 /** Each is an argument of restic, and a part of every list of snapshots. */
 const maxSqliteTags = 1000;
 
@@ -50,6 +53,8 @@ interface Attempt extends BackupContext {
   session: Session;
   /** What the backup lacks, although it succeeds. */
   warnings: string[];
+  /** Its share in the pause of its stack. */
+  part: PausedPart | undefined;
 }
 
 /** What a snapshot has besides the files of the volumes. */
@@ -63,14 +68,18 @@ interface Addition {
 /**
  * Runs one step of a backup order. A backup that stops the app has three: `prepare` saves the files while the app runs,
  * `final` saves them while it is stopped, and `delete` removes old snapshots. Without a step, it saves and then removes
- * old snapshots.
+ * old snapshots; if its stack is paused for it, it makes a first pass before.
  */
 export async function backUp(context: BackupContext, run: OrderRun): Promise<Progress> {
   const { step } = run.order;
-  const at = { ...context, run, warnings: [], session: await Session.open(context, run, 'write') };
+  const session = await Session.open(context, run, 'write');
+  using part = context.pauses.join(run);
+  const at = { ...context, run, warnings: [], session, part };
   if (step === 'delete') return finish(at);
-  const bytes =
-    step === 'prepare' ? await saveFiles(at, [tags.unfinished]) : await betweenHooks(at, () => saveContent(at));
+
+  if (part) await prepareForPause(at, part);
+  const saveAll = async (): Promise<number> => (await savePaused(at)) ?? saveContent(at);
+  const bytes = step === 'prepare' ? await saveFiles(at, [tags.unfinished]) : await betweenHooks(at, saveAll);
   return {
     ...(step === undefined ? await finish(at) : step === 'final' && (await resultOf(at)).progress),
     total_bytes: bytes,
@@ -181,6 +190,44 @@ async function saveContent(at: Attempt): Promise<number> {
   return save(at, [orderTags, tracked, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
 }
 
+/** Checks whether a part saves its files during the pause. A server without an instance does so too. */
+const capturesFiles = ({ part, run }: Attempt): boolean =>
+  part !== undefined && (part.saves === 'files' || run.order.content !== 'dump');
+
+/** Saves the files while the app runs, and waits until all parts of the pause have done so. */
+async function prepareForPause(at: Attempt, part: PausedPart): Promise<void> {
+  const sinceMs = at.clock.monotonic();
+  if (capturesFiles(at)) await saveFiles(at, [tags.unfinished]);
+  const willPause = await part.afterFirstPass();
+  if (willPause && capturesFiles(at) && at.clock.monotonic() - sinceMs > staleAfterMs)
+    await saveFiles(at, [tags.unfinished]);
+}
+
+/**
+ * Saves the files while the stack is paused, and returns their size. SQLite's files need no copy then: with their
+ * journal, they are what a crash would leave. Returns undefined if there is no pause, or if it has ended too early.
+ */
+async function savePaused(at: Attempt): Promise<number | undefined> {
+  const { part, run, session } = at;
+  if (!part || !capturesFiles(at)) return undefined;
+
+  // All that can be done before the pause.
+  const snapshots = await session.restic.snapshots();
+  const shown = await shownVolumes(at, snapshots);
+  const devices = await Promise.all(shown.map(({ open }) => open(async ({ held }) => (await stat(held)).dev)));
+  const snapshotTags = [...orderTagsOf(run), tags.stopped, tags.paused, ...sqliteTagsOf(snapshots)];
+
+  const captured = await part.capture(async (frozen, ended) => {
+    // restic skips files with the times of the parent's, and a write through mmap changes no time.
+    const readsAll = await frozen.mapsFilesOn(devices.filter((device) => device !== undefined));
+    const parent = readsAll ? undefined : snapshots[0]?.id;
+    return writeSnapshot(at, shown, { tags: snapshotTags, parent, signal: ended }).catch((thrown: unknown) =>
+      ended.aborted ? undefined : Promise.reject(thrown),
+    );
+  });
+  return captured?.isWithin ? captured.result : undefined;
+}
+
 /** Saves the volumes without a dump. */
 async function saveFiles(at: Attempt, snapshotTags: string[]): Promise<number> {
   // A search would prolong the stop, so the last pass takes the tags of the first one.
@@ -275,7 +322,7 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
   const dump = async (): Promise<string[] | undefined> => {
     const spec = await specOf(at, work, only?.source);
     return scratch.with(spool, ({ held }) =>
-      writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held),
+      duringPause(at, () => writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held)),
     );
   };
   const dumped = await dump().catch(asPhotonError);
@@ -288,7 +335,7 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
     return {};
   }
   const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
-  const dumpTags = isOwnDump ? [tags.ownDump] : (dumped ?? []);
+  const dumpTags = [...(isOwnDump ? [tags.ownDump] : []), ...(dumped ?? [])];
   if (!loadOf(app, kind, isOwnDump)) return { shown, tags: dumpTags };
   if (!kind) return { shown, tags: [...dumpTags, tags.load] };
   // A new server may have created its files only now. A directory that is not in use is not the one of the dump.
@@ -311,6 +358,13 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
       },
     );
   return { shown, tags: [...dumpTags, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
+}
+
+/** Runs a dump while the clients of its server are paused, if they will be. Returns its tags, and one that says so. */
+async function duringPause(at: Attempt, dump: () => Promise<string[]>): Promise<string[]> {
+  const captured = capturesFiles(at) ? undefined : await at.part?.capture(dump);
+  if (!captured) return dump();
+  return captured.isWithin ? [...captured.result, tags.paused] : captured.result;
 }
 
 /** Checks whether an app only uses the tools of a database's image: neither its command nor its files show a server. */
@@ -392,18 +446,30 @@ async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const excluded = additions.flatMap((addition) => addition.excluded ?? []);
   const snapshots = await session.restic.snapshots();
   if (run.order.step === 'final') snapshotTags.push(...sqliteTagsOf(snapshots));
-  const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
-  if (shown.length === 0)
-    throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
+  const shown = await shownVolumes(at, snapshots);
   // restic skips files with the times of the parent's. A write through mmap changes no time, so that one must be of a
   // stopped app too.
   const isParent = (candidateTags: string[]): boolean =>
-    !snapshotTags.includes(tags.stopped) || candidateTags.includes(tags.stopped);
+    !snapshotTags.includes(tags.stopped) ||
+    (candidateTags.includes(tags.stopped) && !candidateTags.includes(tags.paused));
   const parent = snapshots.find((snapshot) => isParent(snapshot.tags))?.id;
   const all = [...shown, ...additions.flatMap((addition) => addition.shown ?? [])];
-  const paths = all.map(({ path }) => path);
-  const saved = await session.showing(all, 'repository', (options) =>
-    session.restic.backup(paths, { ...options, tags: snapshotTags, parent, excluded }),
+  return writeSnapshot(at, all, { tags: snapshotTags, parent, excluded });
+}
+
+/** Returns the volumes that a snapshot must have. Throws if there is none. */
+async function shownVolumes(at: Attempt, snapshots: readonly Snapshot[]): Promise<Shown[]> {
+  const { run, session } = at;
+  const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
+  if (shown.length > 0) return shown;
+  throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
+}
+
+/** Saves these directories as one snapshot, and returns its size in bytes. */
+async function writeSnapshot({ session }: Attempt, shown: readonly Shown[], settings: BackupOptions): Promise<number> {
+  const paths = shown.map(({ path }) => path);
+  const saved = await session.showing(shown, 'repository', (options) =>
+    session.restic.backup(paths, { ...options, ...settings }),
   );
   return saved.bytes;
 }
@@ -426,13 +492,16 @@ async function finish(at: Attempt): Promise<Progress> {
   const { volumes } = at.run.order;
   const earlier = all.filter((snapshot) => snapshot !== own && isFinished(snapshot));
   const forget = sparingLastDumps(at.run.order.forget ?? [], [own, ...earlier].map(toSaved));
+  // An earlier snapshot of this order is from a pause that has ended too early.
+  const isFailed = (snapshot: Snapshot): boolean =>
+    !isFinished(snapshot) || [orderTag(at.run), tags.paused].every((tag) => snapshot.tags.includes(tag));
   const obsolete = (at.session.isAppendOnly ? [] : all)
-    .filter((snapshot) => snapshot !== own && (forget.includes(snapshot.id) || !isFinished(snapshot)))
+    .filter((snapshot) => snapshot !== own && (forget.includes(snapshot.id) || isFailed(snapshot)))
     .map(({ id }) => id);
   const directories = await directoriesAmong(volumes);
   const files = volumes.filter((volume) => !directories.includes(volume));
   const problems = [
-    ...at.warnings,
+    ...new Set(at.warnings),
     ...files.map(({ source }) => `${source} is a single file, and was not saved: mount its directory, or exclude it`),
   ];
   await at.session.restic.forget(obsolete).catch((error: PhotonError) => problems.push(error.explain()));

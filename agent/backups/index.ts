@@ -1,4 +1,4 @@
-// The handlers of the tasks `backup`, `verify`, `restore`, `archive`, `replay` and `replace`.
+// The handlers of the tasks `backup`, `pause`, `verify`, `restore`, `archive`, `replay` and `replace`.
 // Guarantees: the containers, secrets and scratch directories of an order are removed after its step, or by the next
 // agent. Only the directories of a prepared restore stay, until its next step.
 import type { Copies } from '#agent/volumes/orders/copies.ts';
@@ -6,6 +6,7 @@ import type { OrderHandler, OrderHandlers, OrderRun, OrderTools, Progress } from
 import { replayInto, workOnArchive } from './archive.ts';
 import { backUp } from './backup.ts';
 import { maintainRepository, reportingDamage } from './maintenance.ts';
+import { Pauses } from './pause.ts';
 import { replaceDatabase } from './replace-database.ts';
 import { commitRestore, prepareRestore, reportingCause, verify } from './restore.ts';
 import { Scratch } from './scratch.ts';
@@ -21,7 +22,9 @@ function verifyOrMaintain(context: BackupContext, run: OrderRun): Promise<Progre
 
 /** Creates the handlers of the orders that back up, verify, restore and archive. */
 export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Copies): OrderHandlers {
-  const context: BackupContext = { ...parts, ...tools, copies, scratch: new Scratch(copies, tools.marks, parts.named) };
+  const pauses = new Pauses(parts, tools);
+  const scratch = new Scratch(copies, tools.marks, parts.named);
+  const context: BackupContext = { ...parts, ...tools, copies, pauses, scratch };
   const remove = async (isSelected: (orderId: string) => boolean): Promise<void> => {
     await cleanUp(context, isSelected);
     await context.scratch.remove(isSelected);
@@ -52,6 +55,7 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
   const archive = { run: withCleanup(workOnArchive) };
   return {
     backup: { run: withCleanup(backUp), sweep },
+    pause: pauses,
     verify: { run: withCleanup(verifyOrMaintain) },
     restore: { run: restore },
     archive,

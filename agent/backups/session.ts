@@ -28,16 +28,16 @@ import { appSpecOf, type Described } from '#plan/backups/one-shots.ts';
 import { Redactor } from '#plan/secrets/redactor.ts';
 import { secretsDirectoryOf, secretFilesOf, variablesOf } from '#plan/secrets/files-and-variables.ts';
 import type { RestServer } from '#platform/net/rest-relay.ts';
-import type { Clock, MemoryFiles, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
+import type { MemoryFiles, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
 import { succeeds } from '#platform/promises.ts';
 import { type OpenVolume, confined, type Shown, withOpen } from './sandbox.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type FileOptions, Restic, type ResticKeys, type Snapshot } from '#platform/system/restic.ts';
+import type { PauseParts, Pauses } from './pause.ts';
 import type { Scratch } from './scratch.ts';
 
-export interface BackupParts {
+export interface BackupParts extends PauseParts {
   config: AgentConfig;
-  clock: Clock;
   memory: MemoryFiles;
   named: VolumeDirectories | undefined;
   oneShots: OneShots | undefined;
@@ -55,6 +55,7 @@ interface OrderKeys {
 export interface BackupContext extends BackupParts, OrderTools {
   copies: Copies;
   scratch: Scratch;
+  pauses: Pauses;
 }
 
 /** In a snapshot: the directory of the dump. */
@@ -69,6 +70,8 @@ export const tags = {
   unfinished: unfinishedTag,
   /** No app wrote meanwhile. */
   stopped: 'stopped',
+  /** Its files or its dump are from within the pause of its stack. */
+  paused: 'paused',
   /** It has a copy of each database of SQLite, and no live files of a database server. */
   sqlite: 'sqlite',
   /** Its copies of SQLite are from different moments. */
@@ -89,15 +92,18 @@ export const tags = {
 
 /** Converts a snapshot for the report. Its content is what a restore uses, so a dump without a load does not count. */
 export function toSaved({ atMs, id, tags: snapshotTags }: Snapshot): SavedSnapshot {
-  const fileContent = [tags.stopped, tags.sqlite].find((tag) => snapshotTags.includes(tag)) ?? 'files';
+  const has = (tag: string): boolean => snapshotTags.includes(tag);
+  const isInPause = has(tags.paused) && (has(tags.load) || has(tags.stopped));
+  const fileContent = isInPause ? 'paused' : ([tags.stopped, tags.sqlite].find(has) ?? 'files');
   const lacks = snapshotTags.find((tag) => /^lacks=[0-9a-f]{16}$/.test(tag))?.slice(lacksPrefix.length);
   const run = snapshotTags.find((tag) => /^run=[a-z0-9-]{1,63}\/[a-z0-9-]{1,63}$/.test(tag))?.slice(runPrefix.length);
   return {
     id,
     at: timestamp(atMs),
-    content: snapshotTags.includes(tags.load) ? 'dump' : fileContent,
+    content: has(tags.load) ? 'dump' : fileContent,
     ...(lacks && { lacks }),
     ...(run && { run }),
+    ...(isInPause && { in_pause: true }),
   };
 }
 

@@ -186,12 +186,36 @@ export interface Engine {
   runTrial?(id: string, spec: UnitSpec, observe: (trial: RunningTrial) => Promise<void>): Promise<void>;
   /** Checks whether a running container, even of another program, has a volume that this stopped one can write to. */
   sharesVolumes?(id: string): Promise<boolean>;
+  /** Only with `isContainer`. */
+  readonly freezer?: Freezer;
   /** Only with `hasImage`. */
   readonly images?: ImageStore;
   /** Only with `hasOwnNetwork`. */
   readonly networks?: NetworkStore;
   /** Only if the driver supports the field `volumes`. */
   readonly volumes?: VolumeStore;
+}
+
+/** Pauses units without their noticing. The kernel queues their connections meanwhile. */
+export interface Freezer {
+  /** Returns the units of these instances that run now. Throws `unsupported` if one can't be frozen, and engine_*. */
+  groupOf(instances: readonly string[]): Promise<UnitGroup>;
+  /** Checks whether this agent has kept `SERVICE/INSTANCE` frozen at or after this time, in ms since 1970. */
+  wasFrozenSince(name: string, sinceMs: number): boolean;
+}
+
+export interface UnitGroup {
+  size: number;
+  /** Does what `thaw` does, without the agent. */
+  thawCommand: string[];
+  /** Resolves once no process runs. After a failure, the caller must thaw. */
+  freeze(): Promise<void>;
+  thaw(): void;
+  countFrozen(): number;
+  /** Checks whether a unit of the instances has started or exited since. */
+  hasChanged(): Promise<boolean>;
+  /** Checks whether a unit may write through a mapping, which changes no file's time, on one of these devices. */
+  mapsFilesOn(devices: readonly number[]): Promise<boolean>;
 }
 
 export interface RunningTrial {

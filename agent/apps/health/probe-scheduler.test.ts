@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
+import type { Engine } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
@@ -74,4 +75,33 @@ test('the end of a unit ends its probe and its pre_stop; an engine that does not
       [true, true],
     );
   }
+});
+
+test('probes that fail while a backup has frozen the app do not count, and later ones do', async () => {
+  const clock = new SimulatedClock();
+  let thawedAtMs = -Infinity;
+  let responds = true;
+  const probe = () =>
+    Promise.resolve(responds ? ({ ok: true } as const) : ({ ok: false, reason: 'timed out' } as const));
+  const freezer = { wasFrozenSince: (name: string, sinceMs: number) => name === work.name && sinceMs <= thawedAtMs };
+  const probes = new Probes({
+    clock,
+    random: seededRandom(1),
+    log: silentLog,
+    prober: { probe, followListeners: () => () => [], call: () => assert.fail('nothing is stopped') },
+    engines: { docker: { freezer } as Engine },
+    onChange: () => undefined,
+  });
+  probes.follow({ snapshot, work: [work] });
+  await clock.advance(20_000);
+
+  responds = false;
+  thawedAtMs = Infinity;
+  await clock.advance(120_000);
+  assert.partialDeepStrictEqual(probes.states().get(work.name), { ready: true, failures: 0 });
+
+  thawedAtMs = clock.now();
+  await clock.advance(120_000);
+  assert.equal(probes.states().get(work.name)?.ready, false);
+  probes.close();
 });

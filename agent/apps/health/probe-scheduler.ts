@@ -1,6 +1,7 @@
 // Probes the apps of this node, each on its own timer.
 // Guarantees: one probe at a time per instance. After a restart of the unit, its probe state starts again. Leaving
-// instances are not probed, and their late answers are ignored. An exception skips one probe.
+// instances are not probed, and their late answers are ignored. An exception skips one probe, and so does the pause
+// of a backup.
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { NodeSnapshot, ProbeState } from '#plan/core/node/snapshot.ts';
 import { healthOf, type ResolvedHealth } from '#model/apps/defaults.ts';
@@ -19,7 +20,7 @@ import {
 import { checkProblem } from '#plan/apps/health/container-check.ts';
 import { type CheckTarget, checkTargetOf, type EarlyCheckTarget, probeTargetOf } from '#plan/apps/health/probing.ts';
 import { earlyCheckOf } from '#plan/apps/instances/beside.ts';
-import type { Engines } from '#agent/core/engines.ts';
+import { type Engines, listEngines } from '#agent/core/engines.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 
 interface Probed {
@@ -170,9 +171,13 @@ export class Probes implements Part {
 
   /** Runs one health check, schedules the next, and starts a pass if the result changes what the agent reports. */
   async #probe(name: string, probed: Probed): Promise<void> {
-    const { clock, random, log, onChange } = this.#options;
+    const { clock, engines, random, log, onChange } = this.#options;
+    const askedAtMs = clock.now();
     const result = await this.#ask(probed);
     if (this.#probed.get(name) !== probed) return;
+    if (!result.ok && listEngines(engines).some(({ freezer }) => freezer?.wasFrozenSince(name, askedAtMs)))
+      return this.#beginAfter(probed.health.interval_s * 1000, name, probed);
+
     const before = probed.state;
     const now = clock.monotonic();
     probed.state = afterProbe(before, result, probed.health, now);

@@ -31,6 +31,7 @@ import {
 import { DockerEvents } from './events.ts';
 import { ExternalNetworks } from './external-networks.ts';
 import { checkPortsFree } from './free-ports.ts';
+import { CgroupFreezer } from './freezer.ts';
 import { VolumeFills } from './fill.ts';
 import type { Archives } from '#agent/volumes/archives.ts';
 import { ChangedFiles } from '#agent/volumes/changed-files.ts';
@@ -164,6 +165,7 @@ export class DockerEngine implements ContainerEngine {
   readonly foreign: ForeignDataFinder;
   readonly secondWriters: SecondWriters;
   readonly held: HeldStarts;
+  readonly freezer: CgroupFreezer;
   readonly oneShots: DockerOneShots;
   readonly builder: DockerBuilder;
   readonly #starts: StartQueue;
@@ -244,6 +246,7 @@ export class DockerEngine implements ContainerEngine {
       onChange: () => this.#notify(),
     });
     this.held = new HeldStarts(this.#clock);
+    this.freezer = new CgroupFreezer({ clock: this.#clock, list: () => this.list() });
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
@@ -422,6 +425,10 @@ export class DockerEngine implements ContainerEngine {
     const unit = unitOf(inspected, needsSubnets ? await readSubnets() : [], this.#oomKills.get(id));
     this.#ours.add(id);
     this.#lastUnits.set(id, unit);
+
+    // A check that has met a pause says nothing. No event announces that the next one fails too, so this is not cached.
+    if (unit.health?.state === 'unhealthy' && this.freezer.hasDisturbedCheck(unit, inspected))
+      return { ...unit, health: { state: 'starting', failures: 0 } };
 
     // The result is cached only if events would announce a change, and none has arrived during the request.
     const untilMs = this.#clock.monotonic() + this.#cacheMsOf(unit);

@@ -22,7 +22,7 @@ async function begin(bed: Bed) {
   };
   bed.openHandlers = (tools) => {
     opened.push(tools);
-    return { send: { run }, outdate: { run } };
+    return { send: { run }, outdate: { run }, backup: { run }, pause: { run } };
   };
   await bed.cluster('node-1');
   return {
@@ -87,6 +87,20 @@ test('a step waits a limited time for the files of a stack', () =>
     for (let number = 1; number <= 10; number++)
       (await call(number)).reject(new PhotonError('files_missing', `attempt ${number}`));
     await status('a', { state: 'failed', problem: 'attempt 10' });
+  }));
+
+test('the parts of a pause run together on a common volume, and other backups wait', () =>
+  withBed(async (bed) => {
+    const { call, calls, order } = await begin(bed);
+    bed.run();
+    await order('pause', { task: 'pause', owner: 'stack-backup/shop/1', volumes: [] });
+    await order('web', { task: 'backup', run: 'shop/1' });
+    await order('other', { task: 'backup', run: 'blog/1' });
+    await order('cron', { task: 'backup', run: 'shop/1' });
+    await call(3);
+    assert.deepEqual(calls.map(({ order: { order_id: id } }) => id).sort(), ['cron', 'pause', 'web']);
+    for (const { resolve } of calls) resolve({});
+    (await call(4)).resolve({});
   }));
 
 test('the next step, and a later order for the same volume, wait for the end of the running handler', () =>

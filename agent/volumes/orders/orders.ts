@@ -1,7 +1,8 @@
 // Follows this node's orders, runs the handler of each, and reports how far it is.
 // Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their
-// creation. A step that is reported as done or failed never runs again. While the store is not trusted, running
+// creation, except that the parts of a pause run together. A step that is reported as done or failed never runs again. While the store is not trusted, running
 // handlers continue, and no other begins.
+import { pauseOwnerOf } from '#model/backups/backups.ts';
 import { commandLine } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
@@ -144,12 +145,16 @@ export class Orders implements Part {
       if (current ? !isSameWork(current, order) : !storedIds.has(id)) stop.abort();
     }
     const stopping = [...this.#work.values()].filter(({ stop }) => stop.signal.aborted);
-    const busyVolumes = new Set(stopping.flatMap(({ order }) => order.volumes.map(({ source }) => source)));
+    const earlier = stopping.map(({ order }) => order);
+    const owners = new Set(valid.map(({ record }) => record.owner));
     for (const { record: order } of valid.sort((a, b) => a.createRevision - b.createRevision)) {
       if (this.#isOver(order)) continue;
-      const sources = order.volumes.map(({ source }) => source);
-      if (!this.#work.has(order.order_id) && !sources.some((source) => busyVolumes.has(source))) this.#begin(order);
-      for (const source of sources) busyVolumes.add(source);
+      // The parts of a pause wait for each other, so none may wait for the end of another backup.
+      const awaitsPause = order.run !== undefined && order.task === 'backup' && owners.has(pauseOwnerOf(order.run));
+      const blocks = (other: VolumeOrder): boolean =>
+        sharesVolume(order, other) && !(awaitsPause && ['backup', 'verify'].includes(other.task));
+      if (!this.#work.has(order.order_id) && !earlier.some(blocks)) this.#begin(order);
+      earlier.push(order);
     }
     if (this.#needsSweep && stopping.length === 0) this.#sweep(storedIds);
   }
@@ -289,6 +294,10 @@ const ifMissing = `Mount its disk, or run ${commandLine('restoreBackup', { slots
 function copiesReadBy({ step, volumes }: VolumeOrder): CopyIds {
   if (mustSucceed.has(step) || step === 'delete') return {};
   return Object.fromEntries(volumes.flatMap(({ copy, source }) => (copy === undefined ? [] : [[source, copy]])));
+}
+
+function sharesVolume(a: VolumeOrder, b: VolumeOrder): boolean {
+  return a.volumes.some(({ source }) => b.volumes.some((volume) => volume.source === source));
 }
 
 function isFinal(status: OrderStatus | undefined): boolean {

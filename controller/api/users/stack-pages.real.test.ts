@@ -501,8 +501,13 @@ test('one button backs up a whole app, and one restores it', async () => {
   };
 
   await visit('/stacks/wiki/data');
-  await act(page, 'Back up the app');
+  await fillIn(page, 'Back up the app', {});
+  await dialog()
+    .getByLabel(/Pause the app briefly/)
+    .check();
+  await dialog().getByRole('button', { name: 'Back up the app' }).click();
   const { key, record } = await newRecord('stack-backup');
+  assert.equal(record.pause, true);
   const snapshots = [{ id: '4bba301e', target: 'far', at, run: `wiki/${record.backup_id}` }];
   await api.put(keyOf('demo', 'backup', 'wiki-web', '0'), {
     ...slot,

@@ -23,10 +23,15 @@ import { showActivities, showActivity } from '#cli/activities/show.ts';
 export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('backup');
   addTargetCommands(group, stdin);
-  group.command('run <service|stack>').run(async (context, name) => {
-    const stack = await findStackFirst(context, name, 'change');
-    return stack === undefined ? run(context, { slots: name }) : backUpStack(context, stack);
-  });
+  group
+    .command('run <service|stack>')
+    .option('--pause', 'pause the stack briefly, so that all its data is from one instant', false)
+    .run(async (context, name, { pause }) => {
+      const stack = await findStackFirst(context, name, 'change');
+      if (stack !== undefined) return backUpStack(context, stack, pause);
+      if (pause) throw new PhotonError('invalid_argument', `--pause needs a stack, and ${name} is none`);
+      return run(context, { slots: name });
+    });
   group.command('verify <service|stack> [id]').run(async (context, name, snapshot) => {
     const stack = await findStackFirst(context, name, 'change');
     if (stack === undefined) return run(context, { slots: name, snapshot, task: 'verify' });

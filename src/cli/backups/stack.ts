@@ -18,8 +18,8 @@ import { printResult, progressContext } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 
 /** Backs up a stack, waits for the result, and returns the exit code. */
-export async function backUpStack(context: Context, stack: string): Promise<number> {
-  const requested = await context.ops.runStackBackup({ stack });
+export async function backUpStack(context: Context, stack: string, pause: boolean): Promise<number> {
+  const requested = await context.ops.runStackBackup({ stack, pause });
   printResult(context, requested, () => undefined);
   return showActivity(context, { kind: 'stack-backup', name: requested.backup });
 }
@@ -57,6 +57,8 @@ export async function listOfStack(context: Context, stack: string): Promise<void
     const newest = backups.find(({ state }) => state !== 'running');
     const problems = slots.flatMap((slot) => slot.problems);
     if (newest?.problem !== undefined) problems.unshift(`${newest.backup_id} is incomplete: ${newest.problem}`);
+    if (newest?.why_apart !== undefined)
+      problems.push(`${newest.backup_id} is not from one instant: ${newest.why_apart}`);
     for (const problem of problems) err(`${paint(visible(problem), 'warn', colour)}\n`);
 
     const single = new Set(
@@ -73,12 +75,23 @@ function cellsOf(backup: ListedStackBackup): string[] {
     backup.at,
     backup.state,
     `${backup.parts.filter(({ snapshot }) => snapshot).length}/${backup.parts.length}`,
-    backup.parts.length > 1 ? `no, within ${age(1000 * Math.max(1, backup.spread_s))}` : '-',
+    instantCellOf(backup),
     bytesText(backup.bytes),
     String(backup.deployment ?? '-'),
     backup.trigger,
     backup.is_checked ? 'yes' : 'no',
   ];
+}
+
+function instantCellOf({
+  is_instant: isInstant,
+  parts,
+  spread_s: spreadS,
+  why_apart: whyApart,
+}: ListedStackBackup): string {
+  if (isInstant) return 'yes';
+  if (parts.length > 1) return `no, within ${age(1000 * Math.max(1, spreadS))}`;
+  return whyApart === undefined ? '-' : 'no';
 }
 
 /** Returns the backups of a stack. Throws `not_found` if there are none. */

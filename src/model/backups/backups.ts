@@ -2,6 +2,9 @@
 import type { Backup, BackupCommands, BackupRepository, BackupSettings, VolumeOrder } from '#model/core/generated.ts';
 import { clusterScope, type SecretId } from '#model/secrets/secrets.ts';
 
+/** Returns the owner of the orders that pause a stack for its backup `run`, which is `STACK/ID`. */
+export const pauseOwnerOf = (run: string): string => `stack-backup/${run}`;
+
 /** What a target needs for a login: for S3 the first two, for SFTP the last. */
 export interface TargetKeys {
   access_key_id?: string;

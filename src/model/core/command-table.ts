@@ -152,7 +152,7 @@ export const operationCommands = {
   restoreRevision: ['backup restore', { slots: arg, at: option('--at'), toRevision: requiredOption('--to-revision') }],
   restoreStack: ['backup restore', { stack: arg, backup: optionalArg, withDeployment: toggle('--with-deployment'), isMachineOff: toggle('--machine-is-off') }],
   runBackup: ['backup run', { slots: arg }],
-  runStackBackup: ['backup run', { stack: arg }],
+  runStackBackup: ['backup run', { stack: arg, pause: toggle('--pause') }],
   testBackupTarget: ['backup target test', { name: arg }],
 
   // Databases

@@ -141,9 +141,9 @@ export type BackupCommand = string[];
  */
 export type RunId = string;
 /**
- * `dump`: a database's dump, and the other files. `sqlite`: consistent copies of SQLite, and the other files. `stopped`: the files of a stopped app. `files`: a copy of changing files.
+ * `dump`: a database's dump, and the other files. `sqlite`: consistent copies of SQLite, and the other files. `stopped`: the files of a stopped app. `paused`: those of a paused app. `files`: a copy of changing files.
  */
-export type BackupContent = 'files' | 'dump' | 'sqlite' | 'stopped';
+export type BackupContent = 'files' | 'dump' | 'sqlite' | 'stopped' | 'paused';
 /**
  * If its dump lacks databases of the server: a digest of their names.
  */
@@ -311,9 +311,10 @@ export type Pools = {
  */
 export type MarkedVolumes = string[];
 /**
- * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive` and `revert`: `prepare`, then `commit` or `abort`. `outdate`: `mark`, `delete`, or `commit`, which sets the copies aside. `backup`: none; with a stop `prepare`, `final`, `delete`. `restore`: `prepare`, then `commit` or `abort`.
+ * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive` and `revert`: `prepare`, then `commit` or `abort`. `outdate`: `mark`, `delete`, or `commit`, which sets the copies aside. `backup`: none; with a stop `prepare`, `final`, `delete`. `restore`: `prepare`, then `commit` or `abort`. `pause`: `copy`, `prepare`, then `pause` and `capture`, or `final` for a whole pause on one node, then `resume`.
  */
-export type OrderStep = 'prepare' | 'copy' | 'final' | 'commit' | 'abort' | 'mark' | 'delete';
+export type OrderStep =
+  'prepare' | 'copy' | 'final' | 'commit' | 'abort' | 'mark' | 'delete' | 'pause' | 'capture' | 'resume';
 /**
  * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen. In a stack with access to a machine, a name with a dot needs a grant.
  *
@@ -2120,6 +2121,10 @@ export interface Backup {
     content?: BackupContent;
     lacks?: MissingDatabases;
     /**
+     * Its files or its dump are from within the pause of its stack.
+     */
+    in_pause?: boolean;
+    /**
      * Size of its content.
      */
     bytes?: number;
@@ -2936,6 +2941,10 @@ export interface BackupSettings {
    * Whether all services that use the volumes stop for the last pass of a backup.
    */
   stop?: boolean;
+  /**
+   * Whether a backup of the stack is of one instant: all its services except database servers are paused for the last pass, and their requests wait. If one service has it, it holds for the whole stack.
+   */
+  pause?: boolean;
   /**
    * A command whose output is saved instead of the files. If it fails, the backup fails. Default: the dump program of the database in the volumes, unless `stop` is set. An empty list saves the files.
    */
@@ -5051,6 +5060,10 @@ export interface SavedSnapshot {
   at: Timestamp;
   content: BackupContent;
   lacks?: MissingDatabases;
+  /**
+   * Its files or its dump are from within the pause of its stack.
+   */
+  in_pause?: boolean;
   run?: BackupRun;
 }
 /**
@@ -5711,6 +5724,10 @@ export interface OrderStatus {
    * Seconds that the last pass and the comparison would take now.
    */
   expected_stop_s?: number;
+  /**
+   * After a pause: how long the containers were frozen.
+   */
+  paused_ms?: number;
   /**
    * The snapshot that the agent has saved, verified or restored.
    */
@@ -7152,6 +7169,10 @@ export interface StackBackup {
    */
   before?: number;
   /**
+   * The stack is paused for it, even without `backup.pause`.
+   */
+  pause?: boolean;
+  /**
    * When it was requested.
    */
   created_at: Timestamp;
@@ -7212,6 +7233,26 @@ export interface StackBackup {
       at: Timestamp;
     };
   }[];
+  /**
+   * How far its pause is. Absent without a pause, and after it.
+   */
+  phase?: 'preparing' | 'pausing' | 'saving' | 'resuming';
+  /**
+   * When the current step of its pause began.
+   */
+  phase_since?: Timestamp;
+  /**
+   * All its parts are from one instant.
+   */
+  is_instant?: boolean;
+  /**
+   * Why its parts are not from one instant, although that was requested.
+   */
+  why_apart?: string;
+  /**
+   * How long the stack was paused.
+   */
+  paused_ms?: number;
   /**
    * When its last part ended.
    */
@@ -7968,6 +8009,7 @@ export interface VolumeOrder {
     | 'revert'
     | 'clone'
     | 'backup'
+    | 'pause'
     | 'verify'
     | 'restore'
     | 'archive'
@@ -8214,6 +8256,39 @@ export interface VolumeOrder {
    * For `take_over`, which stops them, and `hand_back`, which starts them again.
    */
   containers?: OldContainers;
+  /**
+   * For `pause`: what this node does during the pause of a stack.
+   */
+  pause?: {
+    /**
+     * The slots whose backup orders wait for the pause.
+     *
+     * @maxItems 1000
+     *
+     * Items: One slot.
+     */
+    parts: {
+      service: DnsLabel;
+      /**
+       * Slot of the service.
+       */
+      slot: number;
+      /**
+       * What it saves during the pause. A server that is dumped keeps running.
+       */
+      saves: 'files' | 'dump';
+    }[];
+    /**
+     * The ids of the instances to freeze.
+     *
+     * @maxItems 10000
+     */
+    instances?: DnsLabel[];
+    /**
+     * After this time, the agent ends the pause by itself.
+     */
+    limit_s: number;
+  };
   /**
    * The controller's copy of the agent's report.
    */

@@ -67,15 +67,24 @@ function listed(backup: WholeBackup): ListedStackBackup {
 
 /**
  * Requests a backup of all volumes and databases of a stack now. `backup` is the name of that activity, `STACK/ID`.
+ * With `pause`, it is of one instant, as with the setting `backup.pause`.
  * Throws `not_found`, and `unsupported` until an upgrade of the cluster is finished.
  * @role deployer for stacks, changes
  */
-export async function runStackBackup(context: OpContext, { stack }: { stack: string }): Promise<{ backup: string }> {
-  return { backup: await createStackBackup(context, idOf('stack', stack), 'user') };
+export async function runStackBackup(
+  context: OpContext,
+  { stack, pause }: { stack: string; pause?: boolean | undefined },
+): Promise<{ backup: string }> {
+  return { backup: await createStackBackup(context, idOf('stack', stack), 'user', pause) };
 }
 
 /** Requests the backup of a stack, and returns it as `STACK/ID`. Throws as `runStackBackup`. */
-export async function createStackBackup(context: OpContext, stack: string, trigger: 'user' | 'clone'): Promise<string> {
+export async function createStackBackup(
+  context: OpContext,
+  stack: string,
+  trigger: 'user' | 'clone',
+  pause = false,
+): Promise<string> {
   const { clock, clusterId, random } = context;
   if (!(await readRecords(context, 'service')).some((service) => service.stack === stack))
     throw new PhotonError('not_found', `there is no stack ${stack} with services`, {
@@ -94,7 +103,13 @@ export async function createStackBackup(context: OpContext, stack: string, trigg
       next: advise`Add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
     });
 
-  const request = { stack, backup_id: random.hex(4), trigger, created_at: timestamp(clock.now()) };
+  const request = {
+    stack,
+    backup_id: random.hex(4),
+    trigger,
+    ...(pause && { pause }),
+    created_at: timestamp(clock.now()),
+  };
   const record = validated('stack-backup', request);
   const key = keyOf(clusterId, 'stack-backup', stack, record.backup_id);
   await commitWrite(context, { key, value: encodeRecord(record), expect: 0 });

@@ -266,7 +266,14 @@ function deploymentRefusal(principal: Principal, { created_by: author, roles }: 
 }
 
 /** Checks whether the record of a stack's backup has only what a user chooses, and no id that the controller needs. */
-function isBackupRequest({ backup_id: id, created_at: _at, stack: _stack, trigger, ...rest }: t.StackBackup): boolean {
+function isBackupRequest({
+  backup_id: id,
+  created_at: _at,
+  pause: _pause,
+  stack: _stack,
+  trigger,
+  ...rest
+}: t.StackBackup): boolean {
   return /^[0-9a-f]{8}$/.test(id) && (trigger === 'user' || trigger === 'clone') && Object.keys(rest).length === 0;
 }
 

@@ -114,7 +114,9 @@ function stackBackupStatus(tables: ClusterTables, record: StackBackup): Activity
     if (state === 'runs' && running) return `${slotName(part)}: ${describeAttempt(tables, running)}`;
     return state === 'waits' ? `${slotName(part)}: ${obstacle ?? 'waiting'}` : [];
   });
-  return { state: 'running', message: open.join('; ') || 'finishing', share: 1 - open.length / record.parts.length };
+  const isPaused = record.phase === 'pausing' || record.phase === 'saving';
+  const message = isPaused ? 'the stack is paused for the last pass' : open.join('; ') || 'finishing';
+  return { state: 'running', message, share: 1 - open.length / record.parts.length };
 }
 
 function resultOf({ backups }: ClusterTables, backup: WholeBackup): ActivityStatus {

@@ -86,6 +86,7 @@ test('a deployer only requests the backup of a stack, and cannot forge, change o
     write(key, { ...request, ended_at: at }),
     write(key, { ...request, trigger: 'deployment' }),
     write(key, { ...request, before: 3 }),
+    write(key, { ...request, is_instant: true }),
     write(keyOf('c', 'stack-backup', 'shop', 'deploy-3'), { ...request, backup_id: 'deploy-3' }),
     { type: 'write', key, before, after: JSON.stringify(request) },
     { type: 'write', key, before, after: '{}' },
@@ -93,6 +94,7 @@ test('a deployer only requests the backup of a stack, and cannot forge, change o
   ];
   for (const roles of [[{ role: 'deployer' }], [{ role: 'deployer', stack: 'shop' }]] as const) {
     assert.ok(isAllowed(roles, write(key, request)));
+    assert.ok(isAllowed(roles, write(key, { ...request, pause: true })));
     for (const change of refused) assert.ok(!isAllowed(roles, change), JSON.stringify(change));
   }
   assert.ok(!isAllowed([{ role: 'deployer', stack: 'blog' }], write(key, request)));

@@ -29,6 +29,8 @@ export interface EffectiveBackup {
   target: BackupTarget | undefined;
   keep: NonNullable<BackupSettings['keep']>;
   stops: boolean;
+  /** Its whole stack is paused for the last pass. */
+  pauses: boolean;
   /** Counts only for a PostgreSQL server of `db create`. */
   archives: boolean;
 }
@@ -59,6 +61,7 @@ export function backupSettingsOf(
     enabled = true,
     dump = [],
     keep,
+    pause = false,
     point_in_time: archives = true,
     schedule = '@daily',
     stop = false,
@@ -84,6 +87,7 @@ export function backupSettingsOf(
     target: targets.find(({ name }) => name === (targetName ?? name)),
     keep: keep ?? { last: 3, daily: 7, weekly: 4, monthly: 6 },
     stops: stop && dump.length === 0,
+    pauses: pause,
     archives,
   };
 }
@@ -146,10 +150,10 @@ export function isSingleFile(source: string, run: Service['run']): boolean {
  */
 export function copiesChangingFiles(service: Service, tables: SettingsTables): boolean {
   const { backup, kind, run } = service;
-  const { schedule, stops } = backupSettingsOf(service, tables);
+  const { pauses, schedule, stops } = backupSettingsOf(service, tables);
   const hasDump = backup?.dump ? backup.dump.length > 0 && backup.load !== undefined : kindOfImage(run) !== undefined;
   const hasData = dataVolumes(run).some(({ source }) => coverageOf(source, service, tables) === 'included');
-  return kind !== 'job' && hasData && schedule !== undefined && !stops && !hasDump;
+  return kind !== 'job' && hasData && schedule !== undefined && !stops && !pauses && !hasDump;
 }
 
 /** Returns why the cluster must neither write nor delete backups, if it is a drill. */

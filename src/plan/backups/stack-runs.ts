@@ -6,11 +6,12 @@ import { sameJson } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
 import { isRolledOut } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
-import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import { planAction, remove, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { concerns, slotName } from '#plan/volumes/move-record.ts';
+import { advancePause, deleteStrayPauses, withPause } from './pause.ts';
 import { obstacleOfPart, requestPatienceMs } from './schedule.ts';
 import { type Part, partsOf, runEntriesOf, stateOfPart, wholeBackupOf } from './stack-backups.ts';
 import { droppedRuns } from './stack-retention.ts';
@@ -27,9 +28,11 @@ export function planStackBackups(context: PlanContext): void {
     .sort()
     .flatMap((stack) => runEntriesOf(tables, stack).find(({ record }) => record.ended_at === undefined) ?? []);
   for (const entry of open.sort((a, b) => a.createRevision - b.createRevision)) {
+    if (entry.record.phase) advancePause(context, entry);
     if (entry.record.started_at === undefined) start(context, entry);
-    else advance(context, entry);
+    else if (!entry.record.phase || !writtenKeys(context).has(entry.key)) advance(context, entry);
   }
+  deleteStrayPauses(context);
 }
 
 /** Records the parts of a run, and deletes the records of the runs that the retention no longer keeps. */
@@ -42,13 +45,14 @@ function start(context: PlanContext, entry: Entry<StackBackup>): void {
   const problem = whyNotStarted(context, stack, parts);
 
   const started = { ...entry.record, started_at: now };
-  const record: StackBackup =
+  const { record, writes } =
     problem === undefined
-      ? { ...started, ...runningDeploymentOf(tables, stack), parts }
-      : { ...started, ended_at: now, problem };
+      ? withPause(context, { ...started, ...runningDeploymentOf(tables, stack), parts })
+      : { record: { ...started, ended_at: now, problem }, writes: [] };
   const dropped = droppedRuns(context, stack).slice(0, maxDropped);
   planAction(context, 'backup_request', entry.key, problem ?? 'it starts', [
     replace(entry, record),
+    ...writes,
     ...dropped.map(remove),
   ]);
 }
@@ -104,7 +108,7 @@ export function runningDeploymentOf(
   return {};
 }
 
-/** Records the parts of a run that have failed, and ends it once all have ended. */
+/** Records the parts of a run that have failed, and ends it once all have ended, and so has its pause. */
 function advance(context: PlanContext, entry: Entry<StackBackup>): void {
   const { nowMs, tables } = context.snapshot;
   const run = entry.record;
@@ -116,9 +120,8 @@ function advance(context: PlanContext, entry: Entry<StackBackup>): void {
 
   // A deployment that rolls out meanwhile may migrate the data before its part is saved.
   const record: StackBackup = { ...run, ...runningDeploymentOf(tables, run.stack), parts };
-  const isOpen = parts
-    .map((part) => stateOfPart(tables, run, part))
-    .some((state) => state === 'waits' || state === 'runs');
+  const states = parts.map((part) => stateOfPart(tables, run, part));
+  const isOpen = run.phase !== undefined || states.some((state) => state === 'waits' || state === 'runs');
   if (!isOpen) {
     const failures = parts.flatMap((part) => (part.problem === undefined ? [] : `${slotName(part)}: ${part.problem}`));
     const problem = interruption ?? failures.join('; ').slice(0, 1000);

@@ -54,6 +54,7 @@ export function holdsOf(tables: ClusterTables): Hold[] {
     ),
     ...moves.flatMap(({ record }) => holdsOfStackRestore(tables, record)),
     ...backupHolds,
+    ...holdsOfPauses(tables),
     ...holdsOfTakeovers(tables),
     ...holdsOfClones(tables),
     ...holdsOfNewMachine(tables),
@@ -136,8 +137,26 @@ function holdsOfNewMachine({ meta, volumes }: ClusterTables): Hold[] {
   ];
 }
 
+/** Returns the holds that keep new tasks of a stack from writing while it is paused for a backup. */
+function holdsOfPauses({ services, stackBackups }: ClusterTables): Hold[] {
+  const runs = [...stackBackups.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
+  const stacks = new Set(runs.flatMap(({ phase, stack }) => (phase === 'pausing' || phase === 'saving' ? stack : [])));
+  if (stacks.size === 0) return [];
+
+  return [...services.values()].flatMap(({ record: { kind, name, stack = '' } }) => {
+    if (kind !== 'job' || !stacks.has(stack)) return [];
+    const reason = explain('held_for_backup', { service: stack });
+    return { service: name, slots: [], node: undefined, volumes: [], reason };
+  });
+}
+
 /** Returns the hold that stops a slot for the last pass of a backup with `stop`. */
-export function holdOfBackup({ node_id: node, service, slot, sources }: Backup): Hold {
+export function holdOfBackup({
+  node_id: node,
+  service,
+  slot,
+  sources,
+}: Pick<Backup, 'node_id' | 'service' | 'slot' | 'sources'>): Hold {
   return {
     slots: [{ service, slot: Number(slot) }],
     node,

@@ -66,7 +66,7 @@ export interface FileOptions {
   signal?: AbortSignal;
 }
 
-interface BackupOptions extends FileOptions {
+export interface BackupOptions extends FileOptions {
   tags?: string[];
   parent?: string | undefined;
   /** Patterns of restic. */

@@ -121,6 +121,7 @@ export const dataTexts: CommandTexts = {
     args: { 'service|stack': `${replica}; or a stack, for all its volumes and databases` },
     examples: {
       'Back up an app before a risky change': 'backup run shop',
+      'Back up one instant of an app': 'backup run shop --pause',
       'Back up one service': 'backup run shop-db',
     },
   },

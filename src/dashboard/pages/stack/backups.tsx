@@ -18,17 +18,7 @@ export function StackBackups({ stack }: { stack: string }) {
   return (
     <Section title="Whole app" note="Each backup has all volumes and databases, and names the deployment that ran">
       <p>
-        <Action
-          label="Back up the app"
-          title={`Back up ${stack}`}
-          operation="runStackBackup"
-          input={{ stack }}
-          stack={stack}
-          changes={[
-            { subject: `backups of ${stack}`, action: 'update', notes: ['a backup of all its data starts now'] },
-          ]}
-          command={commandLine('runStackBackup', { stack })}
-        />
+        <BackUp stack={stack} />
       </p>
       <LoadedTable
         label="backups of the app"
@@ -58,6 +48,27 @@ export function StackBackups({ stack }: { stack: string }) {
         ]}
       />
     </Section>
+  );
+}
+
+function BackUp({ stack }: { stack: string }) {
+  const [pause, setPause] = useState(false);
+  return (
+    <Action
+      label="Back up the app"
+      title={`Back up ${stack}`}
+      operation="runStackBackup"
+      input={{ stack, pause }}
+      stack={stack}
+      changes={[{ subject: `backups of ${stack}`, action: 'update', notes: ['a backup of all its data starts now'] }]}
+      command={commandLine('runStackBackup', { stack, pause })}
+    >
+      <CheckField
+        label="Pause the app briefly, so that all its data is from one instant"
+        checked={pause}
+        onChange={setPause}
+      />
+    </Action>
   );
 }
 

@@ -17,6 +17,7 @@ const contents: Record<NonNullable<Backups['backup_content']>, string> = {
   dump: 'Dump',
   sqlite: 'SQLite, other files changing',
   stopped: 'Files of the stopped app',
+  paused: 'Files of the paused app',
   files: 'Changing files',
 };
 

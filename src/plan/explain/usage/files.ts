@@ -34,6 +34,17 @@ export function groupDirectories(text: Text, name: string): string[] {
   });
 }
 
+/** Returns the files that may freeze that cgroup, that of version 1 first. */
+export function freezerFiles(text: Text, name: string): string[] {
+  const groups = groupsNamed(text, name);
+  const directoriesOf = (controller: string): string[] =>
+    groups.flatMap(({ controllers, directory }) => (controllers.includes(controller) ? directory : []));
+  return [
+    ...directoriesOf('freezer').map((directory) => `${directory}/freezer.state`),
+    ...directoriesOf('').flatMap((directory) => [`${directory}/cgroup.freeze`, `unified/${directory}/cgroup.freeze`]),
+  ];
+}
+
 /**
  * Finds in the `text` of /proc/PID/cgroup each hierarchy with a path segment that contains `name`. Returns its
  * controllers, and its directory below /sys/fs/cgroup up to that segment.

@@ -16,6 +16,7 @@ import { move } from './move.ts';
 import { replaceTable, tablesOf } from './page.ts';
 import { pause } from './pause.ts';
 import { planning } from './planning.ts';
+import { recover } from './recover.ts';
 import { replicas } from './replicas.ts';
 import { routes } from './server/routes.ts';
 import { stacks } from './server/stacks.ts';
@@ -31,6 +32,7 @@ const sections: Record<string, () => Promise<Figure[]>> = {
   'remote-calls': remoteCalls,
   'floating-address': floatingAddress,
   'database-failover': databaseFailover,
+  recover,
   move,
   clone,
   pause,

@@ -46,6 +46,8 @@ interface StageOptions {
   prepare?: (server: Machine) => Promise<void>;
   /** As for `startInternet`. */
   hasS3?: boolean;
+  /** Whether the cluster has a second machine, which only runs apps. */
+  hasWorker?: boolean;
 }
 
 export async function startStage(app: App, options: StageOptions = {}): Promise<Stage> {
@@ -67,7 +69,11 @@ function readProject(name: string): { compose: ComposeFile; images: string[]; do
   return { compose, images: services.map((service) => service.image), domain };
 }
 
-async function startIn(scratch: Scratch, app: App, { hasS3 = false, prepare }: StageOptions): Promise<Stage> {
+async function startIn(
+  scratch: Scratch,
+  app: App,
+  { hasS3 = false, hasWorker, prepare }: StageOptions,
+): Promise<Stage> {
   const first = readProject(app.name);
 
   // Missing images are built during the installation. `pushImages` reports a failure.
@@ -76,7 +82,7 @@ async function startIn(scratch: Scratch, app: App, { hasS3 = false, prepare }: S
   const certificate = createPublicCertificate(scratch);
   const cluster = await installCluster({
     name: app.name,
-    machines: [{ roles: 'ingress' }],
+    machines: [{ roles: 'ingress' }, ...(hasWorker ? [{}] : [])],
     hasDefaultTimings: true,
     prepare: async (machine) => {
       await trust(machine, certificate.root);
@@ -86,7 +92,9 @@ async function startIn(scratch: Scratch, app: App, { hasS3 = false, prepare }: S
   scratch.onClose(() => cluster.stop());
   const { net, first: server } = cluster;
 
-  const internet = await startInternet({ net, scratch, certificate, server, domain: first.domain, hasS3 });
+  const clients = cluster.machines.slice(1);
+  for (const client of clients) await trust(client, certificate.root);
+  const internet = await startInternet({ net, scratch, certificate, server, clients, domain: first.domain, hasS3 });
   await building;
 
   const caFile = join(scratch.dir, 'acme-root.crt');

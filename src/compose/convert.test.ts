@@ -516,6 +516,27 @@ services:
   );
 });
 
+test('recover at the top of a file holds for each service with data, which then stops on a lost node', () => {
+  const file = `x-photoncloud: { recover: { max_age_s: 300 } }
+volumes: { data: {} }
+services:
+  web: { image: web, volumes: [data:/data] }
+  db: { image: db, x-photoncloud: { recover: { max_age_s: 60 }, disconnect: { stop_after_s: 90 } } }
+  cache: { image: cache }
+  cron: { image: web, volumes: [data:/data], x-photoncloud: { schedule: { cron: "@daily" } } }`;
+  const imageVolumes = new Map([['cache', { paths: [] }]]);
+  const { services } = convert({ 'compose.yaml': file }, { stack: 'shop', imageVolumes });
+  assert.deepEqual(
+    services.map(({ disconnect, recover }) => [recover?.max_age_s, disconnect?.stop_after_s]),
+    [
+      [300, 30],
+      [60, 90],
+      [undefined, undefined],
+      [undefined, undefined],
+    ],
+  );
+});
+
 test('x-photoncloud gives a volume its pool and size, and a service keeps update.follow', () => {
   const keys = `volumes: [data:/data, { type: bind, source: /srv, target: /srv, x-photoncloud: { pool: fast } }]
 deploy: { update_config: { order: start-first } }

@@ -34,6 +34,7 @@ import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
 import { joinRoutes, withOverrides } from './overrides.ts';
 import { takesCalls, withPorts, withUdpPorts } from './ports.ts';
+import { withRecover } from './recover.ts';
 import { withRoutesAtServices } from './routes.ts';
 import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
 import { piecesOf } from './service-keys.ts';
@@ -124,8 +125,9 @@ export function convertCompose(input: ComposeInput): Conversion {
   const loader = new Loader(input.files, report, cluster.defaults);
   const project = loadProject(input, { loader, cluster }, collected);
 
-  const { backup, ofServices } = splitBackup(project && backupOfStack(project.model, report), input);
-  const drafts = project ? draftsOf(project, input, ofServices, report) : [];
+  const topLevel = project ? fieldsOfStack(project.model, report) : {};
+  const { backup, ofServices } = splitBackup(topLevel.backup, input);
+  const drafts = project ? draftsOf(project, input, { backup: ofServices, recover: topLevel.recover }, report) : [];
   const builds = buildsOf(drafts.map(({ scope }) => scope));
   const traefik = traefikRoutesOf(drafts);
   for (const { record } of drafts.filter(({ origins }) => origins.has('routes'))) traefik.delete(record.name);
@@ -301,7 +303,7 @@ function reportTopLevel(model: Part, report: Report): void {
 }
 
 /** Converts each compose service to the draft of a record, which remembers from which key each field comes. */
-function draftsOf(project: Project, input: ComposeInput, backup: Service['backup'], report: Report): Draft[] {
+function draftsOf(project: Project, input: ComposeInput, { backup, recover }: StackFields, report: Report): Draft[] {
   const { imageVolumes = new Map(), overrides, taken } = input;
   // First pass: the keys of each service, and the overrides that are set in the cluster.
   const drafts = [...fieldsOf(fieldsOf(project.model).get('services'))].map(([service, part]) => {
@@ -319,7 +321,7 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
     const record = withOverrides(join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]), scope, overrides);
     return { scope, origins, record: join([record, attachmentFieldsOf(record, scope)]) };
   });
-  // Second pass: mounts from images and other services, existing data, names, and the stack's backup settings.
+  // Second pass: mounts from images and other services, existing data, names, and the settings of the whole stack.
   const finished = drafts.map((draft) => {
     const { record, scope } = draft;
     const withMounts = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
@@ -331,11 +333,9 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
       name,
       scope,
     );
-    return {
-      ...draft,
-      record:
-        backup && completed.kind !== 'job' ? { ...completed, backup: { ...backup, ...completed.backup } } : completed,
-    };
+    const withBackup =
+      backup && completed.kind !== 'job' ? { ...completed, backup: { ...backup, ...completed.backup } } : completed;
+    return { ...draft, record: withRecover(withBackup, recover) };
   });
   // Third pass: what needs the complete records of others, which is shared namespaces and `pre_start` hooks.
   const records = finished.map(({ record }) => record);
@@ -355,16 +355,23 @@ function ownerRecordOf({ keys, project }: Scope): string | undefined {
   return project.names.get(ownerOfHook(keys) ?? '')?.record;
 }
 
-/** Returns the backup settings at the top of the file (`x-photoncloud.backup`), which apply to each service. */
-function backupOfStack(model: Part, report: Report): Service['backup'] {
+type StackFields = { [Field in 'backup' | 'recover']?: Service[Field] | undefined };
+
+/** Returns the settings at the top of the file (`x-photoncloud`), which apply to each service. */
+function fieldsOfStack(model: Part, report: Report): StackFields {
   const part = fieldsOf(model).get('x-photoncloud');
-  if (!part) return undefined;
+  if (!part) return {};
   const { piece, problems } = checkFields(part);
   for (const [name, at] of fieldsOf(part))
-    if (name !== 'backup')
-      report('refused', at, `x-photoncloud.${name}`, 'only backup holds for a whole stack; move it to a service');
+    if (name !== 'backup' && name !== 'recover')
+      report(
+        'refused',
+        at,
+        `x-photoncloud.${name}`,
+        'only backup and recover hold for a whole stack; move it to a service',
+      );
   for (const { at, path, why } of problems) report('refused', at, `x-photoncloud${path}`, why);
-  return problems.length > 0 ? undefined : piece.backup;
+  return problems.length > 0 ? {} : piece;
 }
 
 /**

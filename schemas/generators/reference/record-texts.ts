@@ -169,7 +169,7 @@ run_id: report-first`,
     summary: 'the node that has the data of a replica',
     purpose: `A Volume record says which node has the [volumes](docs/guides/volumes.md) of one slot, which is one numbered replica of a service. The controller writes it for the first instance with local volumes, and keeps it if the instance or the service is deleted. The next instance then starts on that node, or waits for it.
 
-The record holds no data, so a change of it moves none. Use the commands that [move data](docs/guides/move-data.md) and [recover volumes](docs/guides/recover-volumes.md) instead of writing it. This is a typical record:`,
+The record holds no data, so a change of it moves none. Use the commands that [move data](docs/guides/move-data.md) and [recover volumes](docs/guides/node-failure.md) instead of writing it. This is a typical record:`,
     example: `kind: Volume
 service: db
 slot: "0"

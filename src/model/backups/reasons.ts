@@ -223,11 +223,12 @@ export const backupReasons = {
   ),
   /** `problem`: the data that is not restored. */
   restore_done: row(
-    { ...restore, from: 'text?', backup_at: 'text?', bytes: 'number?', problem: 'text?' },
-    ({ backup_at: at, from, problem, to, volume, volumes }) => {
+    { ...restore, from: 'text?', backup_at: 'text?', bytes: 'number?', problem: 'text?', mismatch: 'text?' },
+    ({ backup_at: at, from, mismatch, problem, to, volume, volumes }) => {
       const how = problem === undefined ? 'restored' : `only partly restored (${problem})`;
       const kept = from === undefined ? '' : `; any previous data stays on ${from}`;
-      return `${volume} is ${how} on ${to}${volumes ? ` as ${volumes.join(', ')}` : ''}, from the backup${at ? ` of ${at}` : ''}${kept}`;
+      const others = mismatch === undefined ? '' : `; ${mismatch}`;
+      return `${volume} is ${how} on ${to}${volumes ? ` as ${volumes.join(', ')}` : ''}, from the backup${at ? ` of ${at}` : ''}${others}${kept}`;
     },
     (_, { problem, volume }) =>
       problem === undefined

@@ -2905,7 +2905,7 @@ export interface BackupSettings {
    */
   target?: DnsLabel;
   /**
-   * The retention: which backups are kept. The newest, the last readable and the last verified one always are, and so is the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
+   * The retention: which backups are kept. The newest, the last readable and the last verified one always are, and so is the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6. With several backups in an hour, that `last` is 10, and `hourly` is 24 unless it is set.
    */
   keep?: {
     /**
@@ -2930,7 +2930,7 @@ export interface BackupSettings {
     monthly?: number;
   };
   /**
-   * When the newest backup is restored to a scratch volume and checked, as `schedule`. Default: after each backup.
+   * When the newest backup is restored to a scratch volume and checked, as `schedule`. Default: after each backup, or `@daily` with several backups in an hour.
    */
   verify?: string;
   /**
@@ -4969,6 +4969,10 @@ export interface Move {
      * An operator has confirmed that the machine of `from` is off, or its instances must have stopped. If the node returns before the switch, the restore is cancelled.
      */
     is_source_off?: boolean;
+    /**
+     * For `recover`: the data of its stack that is not from the same backup, and how much younger or older that is.
+     */
+    mismatch?: string;
     /**
      * The users of the data are stopped for it.
      */
@@ -7061,7 +7065,7 @@ export interface Service {
     stop_after_s?: number;
   };
   /**
-   * Restores the last backup on another node if the node with the data is lost; later writes stay on the lost disk. Needs `disconnect.stop_after_s`.
+   * Restores the last backup on another node if the node with the data is lost; later writes stay on the lost disk. If all services of a stack with data have it, they are restored together. Needs `disconnect.stop_after_s`.
    */
   recover?: {
     /**

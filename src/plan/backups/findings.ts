@@ -8,9 +8,11 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { damageFindings } from './damage.ts';
+import { isFrequent } from './frequent.ts';
 import { missingFindings } from './missing-databases.ts';
 import type { Snapshot } from './retention.ts';
 import { secondWriterFindings } from './second-writer.ts';
+import { backupSettingsOf } from './settings.ts';
 
 /** An attempt may wait for those of its stack, for a rollout, or for a node that reboots. */
 const graceMs = 3_600_000;
@@ -128,6 +130,11 @@ export function backupEvents({ action, tables }: { action: ClusterAction; tables
   if (!after || !before || task === undefined || after[task] === before[task]) return [];
   const slot = `${after.service}/${after.slot}`;
   const problem = after[task]?.problem;
+  const { schedule } = backupSettingsOf(tables.services.get(after.service)?.record ?? {}, tables);
+  const isRoutine = problem === undefined && before.backup?.problem === undefined && !before.running?.requests?.length;
+  // An event each minute would displace those that matter.
+  if (task === 'backup' && isRoutine && isFrequent(schedule)) return [];
+
   const order = tables.orders.get(before.node_id)?.get(before.running?.order_id ?? '')?.record;
   const snapshot = before.running?.snapshot ?? order?.snapshot ?? order?.status?.snapshot?.id ?? '';
   const verifyReason = order?.status?.opened ? 'data_verified' : 'data_readable';

@@ -16,6 +16,7 @@ import { verifiedSlotOf } from './archives.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
 import { awaitsMaintenance, isDamaged, placeOf, staleIndexAt } from './damage.ts';
 import { expiringWith } from './expired.ts';
+import { dueForDeletion, isFrequent, maxFrequentPauseMs } from './frequent.ts';
 import { withOwnRepository } from './inherited.ts';
 import { type Snapshot, withLastOf } from './retention.ts';
 import { planPrunes } from './prune.ts';
@@ -32,7 +33,7 @@ import {
   type Subject,
   whyNotLoaded,
 } from './slot-data.ts';
-import { type Part, runOf } from './stack-backups.ts';
+import { type Part, partToVerify, runOf } from './stack-backups.ts';
 import { leaveToStack, maxIncompleteRetries, runsByWaitingSlot } from './stack-schedule.ts';
 import { timeoutStartMs, trustedNowMs } from '#plan/core/cluster/timers.ts';
 
@@ -158,7 +159,7 @@ function planSlot(
 
   const record = plannedRecord(context, subject, entry?.record);
   const nextAttempts = (['backup', 'verify'] as const).flatMap((task) => {
-    const atMs = nextAttemptMs(record, task, nowMs);
+    const atMs = nextAttemptMs(record, task, nowMs, subject.settings.schedule);
     return atMs === undefined ? [] : [{ task, atMs }];
   });
   for (const { atMs } of nextAttempts)
@@ -175,7 +176,11 @@ function planSlot(
   }
 
   const [oldestRequest] = requests;
-  const candidates = oldestRequest ? [oldestRequest] : due.map((dueTask) => ({ ...dueTask, snapshot: undefined }));
+  const scheduled = due.map(({ task }) => ({
+    task,
+    snapshot: task === 'verify' && isFrequent(subject.settings.schedule) ? partToVerify(tables, record) : undefined,
+  }));
+  const candidates = oldestRequest ? [oldestRequest] : scheduled;
   let obstacle: string | undefined;
   for (const { snapshot, task } of candidates) {
     const start = startOf(context, subject, record, { task, snapshot });
@@ -359,12 +364,13 @@ export const pauseAfterMs = (failures: number, maxMs = 3_600_000): number =>
  * After a failure, it waits for a growing pause. A failed backup is usually retried after that pause, even before it is
  * due.
  */
-export function nextAttemptMs(record: Backup, task: Task, nowMs: number): number | undefined {
+export function nextAttemptMs(record: Backup, task: Task, nowMs: number, schedule?: Schedule): number | undefined {
   const dueMs = parseTimestamp((task === 'backup' ? record.due_at : record.verify_due_at) ?? '');
   const { ended_at: endedAt, failures } = record[task] ?? {};
   if (dueMs === undefined || failures === undefined) return dueMs;
 
-  const retryMs = pastMs(endedAt, nowMs) + pauseAfterMs(failures);
+  const maxPauseMs = task === 'backup' && isFrequent(schedule) ? maxFrequentPauseMs : undefined;
+  const retryMs = pastMs(endedAt, nowMs) + pauseAfterMs(failures, maxPauseMs);
   // The early retry is for a backup that a user has requested: its problem would stay until the next scheduled one.
   // There is none if a backup stops the app, as only the schedule and a user choose when that happens. Nor may a
   // database that stays broken cause a backup of all others each hour.
@@ -466,8 +472,10 @@ function planStart(
 
   const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
   const times = { newestMs: nowMs, trustedMs: trustedNowMs(context.snapshot) };
-  const idsToDelete = (): string[] =>
-    expiringWith(tables, subject, { ...record, snapshots: withLastOf(record, volumes) }, target, times);
+  const idsToDelete = (): string[] => {
+    const withNewBackup = { ...record, snapshots: withLastOf(record, volumes) };
+    return dueForDeletion(subject.settings.schedule, expiringWith(tables, subject, withNewBackup, target, times));
+  };
 
   const order: VolumeOrder = {
     node_id: node,

@@ -7,6 +7,7 @@ import type { BackupSettings, BackupTarget, ClusterMeta, Service, Stack } from '
 import type { Schedule } from '#plan/core/cluster/snapshot.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
+import { withFrequentDefaults } from './frequent.ts';
 import { isRemote } from './repository.ts';
 
 /** What the settings depend on, besides the service. */
@@ -57,22 +58,22 @@ export function backupSettingsOf(
 ): EffectiveBackup {
   const clusterSettings = tables.meta?.record.backup;
   const serviceSettings = ownSettingsOf(service, tables);
+  const merged = {
+    ...clusterSettings,
+    // A service that asks for backups gets them, unless it says otherwise itself.
+    ...(serviceSettings && { enabled: true, ...serviceSettings }),
+  };
+  const { keep, verify } = withFrequentDefaults(merged);
   const {
     enabled = true,
     dump = [],
-    keep,
     pause = false,
     point_in_time: archives = true,
     schedule = '@daily',
     stop = false,
     target: targetName,
     time_zone = 'UTC',
-    verify,
-  } = {
-    ...clusterSettings,
-    // A service that asks for backups gets them, unless it says otherwise itself.
-    ...(serviceSettings && { enabled: true, ...serviceSettings }),
-  };
+  } = merged;
 
   const targets = [...tables.backupTargets.values()].map(({ record }) => record);
   // The default target is the oldest remote one. Directories come last, because they are lost with their machine.
@@ -85,7 +86,7 @@ export function backupSettingsOf(
     verify: verify === undefined ? undefined : { cron: verify, time_zone },
     targetName,
     target: targets.find(({ name }) => name === (targetName ?? name)),
-    keep: keep ?? { last: 3, daily: 7, weekly: 4, monthly: 6 },
+    keep,
     stops: stop && dump.length === 0,
     pauses: pause,
     archives,

@@ -7,7 +7,7 @@ import { marker } from '#model/databases/marker.ts';
 import { firstFormatWithDeployments } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { planAction, writtenKeys } from '#plan/core/cluster/context.ts';
-import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { isDamaged } from './damage.ts';
@@ -125,13 +125,32 @@ export function newestWhole(tables: ClusterTables, stack: string, at?: string): 
 }
 
 /** Checks whether a controller has recorded a snapshot, and nothing has found it incomplete or damaged. */
-function isUsable(slot: Backup, snapshot: Snapshot): boolean {
+export function isUsable(slot: Backup, snapshot: Snapshot): boolean {
   return (snapshot.found_at ?? snapshot.lacks ?? snapshot.failed_at) === undefined && !isDamaged(slot, snapshot);
 }
 
 /** Users see times in whole seconds. */
 function isUpTo(snapshot: Snapshot, limit: string | undefined): boolean {
   return limit === undefined || (parseTimestamp(snapshot.at) ?? 0) < (parseTimestamp(limit) ?? 0) + 1000;
+}
+
+/**
+ * Returns the id of a slot's part in the stack's backup of which another slot has begun the verification that is due,
+ * or else in the newest complete one. Otherwise each slot would verify its part of another frequent backup. Returns
+ * undefined if the slot has verified that part, or has none.
+ */
+export function partToVerify(tables: ClusterTables, record: Backup): string | undefined {
+  const { service, slot, stack = '', verify_due_at: dueAt = '' } = record;
+  const checked = new Set(
+    entriesOf(tables.orders).map(({ record: order }) => order.task === 'verify' && order.snapshot),
+  );
+  const isBegun = ({ parts }: WholeBackup): boolean =>
+    parts.some(({ snapshot }) => snapshot && (checked.has(snapshot.id) || (snapshot.readable_at ?? '') >= dueAt));
+
+  const complete = stackBackupsOf(tables, stack).filter(({ isComplete }) => isComplete);
+  const backup = complete.find(isBegun) ?? complete[0];
+  const own = backup?.parts.find((part) => slotName(part) === `${service}/${slot}`)?.snapshot;
+  return own?.readable_at === undefined ? own?.id : undefined;
 }
 
 function timesOf({ parts }: Pick<WholeBackup, 'parts'>): number[] {

@@ -15,6 +15,7 @@ import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf, usesOldCopy } 
 import { outdatesBackups, recoverData } from './recover.ts';
 import { advanceRestore } from './restore.ts';
 import { advanceClone, advanceRevert } from './revert.ts';
+import { movesWith } from './together.ts';
 import { trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 const keptMs = 86_400_000;
@@ -117,9 +118,11 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
 
   // The record of an unsuccessful move keeps a drain or a recovery from repeating it.
   const source = context.nodes.get(from ?? '');
-  const isNeeded =
-    move.phase !== 'done' &&
-    (source.intent === 'draining' || (move.desired === 'cancelled' && source.state === 'failed'));
+  const joined = [move, ...movesWith(tables, move)];
+  const stopsRecovery =
+    joined.some(({ desired }) => desired === 'cancelled') &&
+    joined.some((other) => context.nodes.get(other.from ?? '').state === 'failed');
+  const isNeeded = move.phase !== 'done' && (source.intent === 'draining' || stopsRecovery);
   if (!isNeeded && trustedMs >= endedMs + keptMs && !outdatesBackups(tables, move))
     planAction(context, 'move_forget', key, 'it ended a day ago', [remove(entry)]);
 }

@@ -3,7 +3,7 @@
 // Guarantees: a restore starts by itself only after every user of the data must have stopped, by a fence or on a
 // silent machine, without a mass loss, and from backups that are young enough. One that an operator has cancelled is not
 // repeated.
-import { dataVolumes } from '#model/volumes/mounts.ts';
+import { dataVolumes, replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { age } from '#model/core/duration.ts';
 import type { Move } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -18,10 +18,13 @@ import { haveFences, isFenced, isPastStop, lostSinceOf } from '#plan/nodes/disco
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
-import { type Group, groupsOn } from './group.ts';
+import { type Group, groupsOn, type Obstacle } from './group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
-import { backupOf, fromArchive, requestRestore } from './restore-request.ts';
+import { backupToRecover, describeMismatch } from './recover-stack.ts';
+import { backupOf, fromArchive, groupOfRestore, requestRestore, type RestorePart } from './restore-request.ts';
+import { requestStackRestore } from './restore-stack.ts';
 import { reserve } from './target.ts';
+import { movesWith } from './together.ts';
 
 /** A machine that reboots, or a link that is busy, misses single attempts. */
 const minSilenceMs = 10_000;
@@ -52,7 +55,7 @@ export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: str
 export function recoverData(context: PlanContext, node: NodeView, underWay: Move[]): void {
   const { tables } = context.snapshot;
   for (const group of groupsOn(tables, node.id)) {
-    const restoring = context.moves.underWay.find(
+    const restoring = [...context.moves.underWay, ...underWay].find(
       (move) => move.restore && (move.slots ?? []).some((slot) => isOf(group, slot)),
     );
     const slots = group.records.map(({ record }) => ({ service: record.service, slot: Number(record.slot) }));
@@ -97,50 +100,121 @@ function isSaved({ snapshot: { tables } }: PlanContext, slot: Slot): boolean {
 
 /**
  * Starts the automatic restore of a group's data from its failed node, and returns undefined; or returns why none
- * starts. The backups must be recent enough, the machine must be silent, and its instances must have stopped by now. A
- * failed restore is retried with a backoff, and a cancelled one never.
- *
- * A database server is restored from its WAL archive if that is newer than its dump.
+ * starts. If its stack is recovered as a whole, that also restores the stack's other groups, in one transaction.
  */
 function startRecovery(context: PlanContext, group: Group, slot: Slot, underWay: Move[]): string | undefined {
-  const { nowMs, tables } = context.snapshot;
-  const node = context.nodes.get(group.node);
-  const machine = machineStateOf(context, node.id);
-  const request = { ...slot, trigger: 'recover', is_source_off: true } as const;
-  const fromBackup = requestRestore(context, request, [...context.moves.underWay, ...underWay]);
-  if ('advice' in fromBackup) return fromBackup.problem;
+  const { tables } = context.snapshot;
+  // The probe of the machine begins long before a restore may.
+  machineStateOf(context, group.node);
+  const stack = tables.services.get(slot.service)?.record.stack;
+  const others = [...context.moves.underWay, ...underWay];
+  const backup = backupToRecover(tables, stack);
+  const isWhole = backup?.parts.some((part) => isOf(group, part));
+  const request = { trigger: 'recover', is_source_off: true } as const;
+  const moves =
+    backup && isWhole
+      ? requestStackRestore(context, backup, request, others)
+      : requestAlone(context, group, requestRestore(context, { ...slot, ...request }, others));
+  if ('advice' in moves) return moves.problem;
 
-  const lostMs = lostSinceOf(node, context);
-  const newest = fromArchive(tables, fromBackup);
-  const problem = whyTooOld(context, newest, lostMs) ?? whyMayRun(context, group);
+  const groups = moves.map((move) => ({ move, group: groupOfRestore(tables, move, move.from) }));
+  const lost = groups.filter(({ move }) => move.restore?.is_source_off).map(({ group }) => group);
+  const problem = whyNotNow(context, moves, lost);
   if (problem !== undefined) return problem;
 
-  const earlier = movesOf(tables)
-    .map(({ record }) => record)
-    .filter(
-      (move) =>
-        move.restore && move.from === node.id && concerns(move, slot) && hasEnded(move) && endOf(move) >= lostMs,
-    );
-  if (earlier.some(({ desired }) => desired === 'cancelled')) return 'an operator has cancelled the restore';
-  const failed = earlier.filter(({ phase }) => phase === 'failed');
-  const last = failed.at(-1);
-  if (last && nowMs < pastMs(last.ended_at, nowMs) + pauseMs(retryBackoff, failed.length, 1))
-    return `the restore has failed, and is repeated: ${last.problem}`;
+  const mismatch = mismatchOf(context, stack, moves);
+  const writes = moves.map((move) => {
+    const record = move.restore && mismatch !== undefined ? { ...move, restore: { ...move.restore, mismatch } } : move;
+    return { key: context.key('move', move.service, move.move_id), record, expect: 0 };
+  });
+  const restored = moves.map((move) => `${slotName(move)} is restored on ${move.to}`).join(', ');
+  const lostNodes = new Set(lost.map(({ node }) => node));
+  const agentsStillAbsent = [...lostNodes].map((node) => ({ key: context.key('liveness', node), modRevision: 0 }));
+  const reason = `node ${group.node} is failed; ${restored}`;
+  planAction(context, 'move_start', writes[0]?.key ?? '', reason, writes, agentsStillAbsent);
 
-  if (context.nodes.massLoss) return 'many nodes are lost at once';
-  const mayRun = whyNotStopped(context, group, machine);
-  if (mayRun !== undefined) return mayRun;
-
-  // The dump has fewer writes, so it is used only after two failed replays that suggest damaged WAL.
-  const isWalDamaged = [last, failed.at(-2)].every((move) => move?.restore?.archive?.has_failed);
-  const move = isWalDamaged && whyTooOld(context, fromBackup, lostMs) === undefined ? fromBackup : newest;
-  const key = context.key('move', move.service, move.move_id);
-  const reason = `node ${node.id} is failed; ${slotName(slot)} is restored on ${move.to}`;
-  const agentStillAbsent = { key: context.key('liveness', node.id), modRevision: 0 };
-  planAction(context, 'move_start', key, reason, [{ key, record: move, expect: 0 }], [agentStillAbsent]);
-  reserve(context, group, move.to);
-  underWay.push(move);
+  for (const { group, move } of groups) if (move.to !== move.from) reserve(context, group, move.to);
+  underWay.push(...moves);
   return undefined;
+}
+
+/**
+ * Returns the move that restores one group from its newest data. A database server is restored from its WAL archive if
+ * that is newer than its dump, which is used only after two failed replays that suggest damaged WAL.
+ */
+function requestAlone(context: PlanContext, group: Group, fromBackup: Move | Obstacle): Move[] | Obstacle {
+  if ('advice' in fromBackup) return fromBackup;
+  const [previous, last] = earlierRestores(context, group)
+    .filter(({ phase }) => phase === 'failed')
+    .slice(-2);
+  const isWalDamaged = [previous, last].every((move) => move?.restore?.archive?.has_failed);
+  const lostMs = lostSinceOf(context.nodes.get(group.node), context);
+  const usesDump = isWalDamaged && whyTooOld(context, fromBackup, lostMs) === undefined;
+  return [usesDump ? fromBackup : fromArchive(context.snapshot.tables, fromBackup)];
+}
+
+/**
+ * Returns why the restores of the `lost` groups must not start now. The backups must be recent enough, and the instances
+ * must have stopped. A failed restore is retried with a backoff, and a cancelled one never.
+ */
+function whyNotNow(context: PlanContext, moves: readonly Move[], lost: readonly Group[]): string | undefined {
+  const { nodes, snapshot } = context;
+  const mayReturn = lost.find(({ node }) => nodes.get(node).health !== 'failed');
+  if (mayReturn) return `the node ${mayReturn.node} is lost too, and may still return`;
+
+  const lostMs = Math.min(...lost.map(({ node }) => lostSinceOf(nodes.get(node), context)));
+  const problems = [
+    ...moves.map((move) => whyTooOld(context, move, lostMs)),
+    ...lost.map((group) => whyMayRun(snapshot.tables, group)),
+    ...lost.map((group) => whyNotRepeated(context, group)),
+    nodes.massLoss ? 'many nodes are lost at once' : undefined,
+    ...lost.map((group) => whyNotStopped(context, group)),
+  ];
+  return problems.find((problem) => problem !== undefined);
+}
+
+/** Returns the restores of a group that have ended since its node was lost, with those of its stack's other groups. */
+function earlierRestores(context: PlanContext, group: Group): Move[] {
+  const { tables } = context.snapshot;
+  const lostMs = lostSinceOf(context.nodes.get(group.node), context);
+  const own = movesOf(tables)
+    .map(({ record }) => record)
+    .filter((move) => move.restore && hasEnded(move) && endOf(move) >= lostMs)
+    .filter((move) => move.from === group.node && group.slots.some((slot) => concerns(move, slot)));
+  return [...new Set(own.flatMap((move) => [move, ...movesWith(tables, move)]))];
+}
+
+function whyNotRepeated(context: PlanContext, group: Group): string | undefined {
+  const { nowMs } = context.snapshot;
+  const earlier = earlierRestores(context, group);
+  if (earlier.some(({ desired }) => desired === 'cancelled')) return 'an operator has cancelled the restore';
+
+  const failed = earlier.filter(({ phase }) => phase === 'failed');
+  const attempts = new Set(failed.map((move) => move.restore?.together ?? move.move_id)).size;
+  const last = failed.at(-1);
+  const isPausing = last && nowMs < pastMs(last.ended_at, nowMs) + pauseMs(retryBackoff, attempts, 1);
+  return isPausing ? `the restore has failed, and is repeated: ${last.problem}` : undefined;
+}
+
+/** Returns the time of the data with which a move restores one of its parts. */
+function timeOfPart(tables: ClusterTables, { restore }: Move, part: RestorePart): string | undefined {
+  const snapshots = backupOf(tables, part)?.snapshots;
+  return restore?.at ?? snapshots?.find(({ id }) => id === (part.snapshot ?? id))?.at;
+}
+
+/** Describes the data of a stack that these moves leave younger or older than the data that they restore. */
+function mismatchOf(context: PlanContext, stack: string | undefined, moves: readonly Move[]): string | undefined {
+  const { nowMs, tables } = context.snapshot;
+  const [at = ''] = moves
+    .flatMap((move) => move.restore?.parts.flatMap((part) => timeOfPart(tables, move, part) ?? []) ?? [])
+    .sort();
+  const restored = moves.flatMap(({ slots = [] }) => slots);
+
+  return describeMismatch(tables, { stack, restored, at }, (slot) => {
+    const node = context.nodes.get(tables.volumes.get(slot.service)?.get(String(slot.slot))?.record.node_id ?? '');
+    if (node.health === 'alive' || replicatedVolumeOf(tables.services.get(slot.service)?.record.run)) return nowMs;
+    return parseTimestamp(pointAfterDump(tables, slot.service)?.at ?? backupOf(tables, slot)?.snapshots[0]?.at ?? '');
+  });
 }
 
 /**
@@ -174,14 +248,10 @@ function endOf({ ended_at: at = '' }: Move): number {
  * and a backup that was no older than `recover.max_age_s` at `lostMs`, when the node was lost. That backup must also be
  * newer than any restore of earlier data by an operator.
  */
-function whyTooOld(
-  { snapshot: { nowMs, tables } }: PlanContext,
-  { restore }: Move,
-  lostMs: number,
-): string | undefined {
-  for (const part of restore?.parts ?? []) {
+function whyTooOld({ snapshot: { nowMs, tables } }: PlanContext, move: Move, lostMs: number): string | undefined {
+  for (const part of move.restore?.parts ?? []) {
     const limitS = tables.services.get(part.service)?.record.recover?.max_age_s;
-    const atMs = parseTimestamp(restore?.at ?? backupOf(tables, part)?.snapshots[0]?.at ?? '');
+    const atMs = parseTimestamp(timeOfPart(tables, move, part) ?? '');
     if (limitS === undefined) return `${part.service} runs with it, and has no recover`;
     if (atMs === undefined) return `${slotName(part)} has no backup`;
     if (isAhead(atMs, nowMs)) return `the backup of ${slotName(part)} is dated in the future, so its age is unknown`;
@@ -197,10 +267,7 @@ function whyTooOld(
  * Returns why a consumer of a group's data may keep running on the lost node, or undefined if all stop by themselves.
  * An agent that is cut off stops only instances whose assignment has `stop_after_s`, and never a job's task.
  */
-function whyMayRun(
-  { snapshot: { tables } }: PlanContext,
-  { assignments, jobs, slots, volumes }: Group,
-): string | undefined {
+export function whyMayRun(tables: ClusterTables, { assignments, jobs, slots, volumes }: Group): string | undefined {
   const writer = jobs.find(({ run }) =>
     dataVolumes(run).some(({ source }) => volumes.some((volume) => overlaps(volume, source))),
   );
@@ -222,11 +289,8 @@ function whyMayRun(
  * Returns why a group's instances on a lost node may still run, or undefined. Without fences, a dead agent would leave
  * them running, so their machine must be silent too.
  */
-function whyNotStopped(
-  context: PlanContext,
-  { assignments, node }: Group,
-  machine: ReturnType<typeof machineStateOf>,
-): string | undefined {
+function whyNotStopped(context: PlanContext, { assignments, node }: Group): string | undefined {
+  const machine = machineStateOf(context, node);
   const tooEarly = 'the instance may not have stopped yet';
   if (haveFences(context, assignments)) return isFenced(context, node, assignments) ? undefined : tooEarly;
 

@@ -84,7 +84,7 @@ export function advanceRestore(step: Step, restore: Restore): Move {
     slots: found.records.length > 0 ? found.slots : (move.slots ?? []),
   };
   // Without fences, an automatic recovery continues only while the machine that has the data does not respond.
-  const needsSilence = move.trigger === 'recover' && !haveFences(context, found.assignments);
+  const needsSilence = move.trigger === 'recover' && move.from !== move.to && !haveFences(context, found.assignments);
   const cancelled = whyAbandoned(tables, move) ?? whyCancelled(step, restore, needsSilence);
   if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
   const problem = whyDatabasesFailed(move) ?? whyFailed(step, restore, group, orders);

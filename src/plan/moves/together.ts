@@ -10,7 +10,7 @@ import { runningUsers, servicesHeldWith } from '#plan/volumes/holds.ts';
 import { hasEnded, isBeforeSwitch, movesOf, ordersOf, slotName } from '#plan/volumes/move-record.ts';
 
 /** Returns all moves of the restore of a stack, including this one; none for any other move. */
-function movesWith(tables: ClusterTables, { restore }: Move): Move[] {
+export function movesWith(tables: ClusterTables, { restore }: Move): Move[] {
   if (restore?.together === undefined) return [];
   return movesOf(tables).flatMap(({ record }) => (record.restore?.together === restore.together ? record : []));
 }

@@ -137,7 +137,7 @@ export function duplicateInstancesWarning(service: Service, nodeGraceS: number):
   const { replace_after_s: replaceS, stop_after_s: stopS } = service.disconnect ?? {};
   const run = runOf(service);
   // Data binds an instance to its node, so no timer replaces it. `recover` waits for the stop itself.
-  if (stopS === undefined || !run || dataVolumes(run).length > 0) return undefined;
+  if (stopS === undefined || !run || service.recover || dataVolumes(run).length > 0) return undefined;
   // Its replacement waits for the fence.
   if (writesSharedStorage(run) && abilitiesOf(run).isContainer) return undefined;
   const replacementStartsS = Math.max(replaceS ?? 0, nodeGraceS);

@@ -153,12 +153,19 @@ export function explainMove(tables: Tables, move: Move): Explained {
   if (move.copy_as !== undefined)
     return explain('cloning', { volume: move.volumes?.[0] ?? '', name: move.copy_as, to, phase, problem });
   if (move.restore) {
-    const { as, held_revision: heldRevision, holds, revision, snapshot } = move.restore;
+    const { as, held_revision: heldRevision, holds, mismatch, revision, snapshot } = move.restore;
     const restoreDetails = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
     // After the loss of all machines, no previous data stays.
     const keptOn = move.restore.needs_all ? undefined : from;
     if (phase === 'done')
-      return explain('restore_done', { ...restoreDetails, from: keptOn, backup_at: snapshot?.at, bytes, problem });
+      return explain('restore_done', {
+        ...restoreDetails,
+        from: keptOn,
+        backup_at: snapshot?.at,
+        bytes,
+        problem,
+        mismatch,
+      });
     if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...restoreDetails, problem });
     const awaitedRevision = phase === 'starting' && holds && heldRevision !== undefined ? revision : undefined;
     const shownPhase = phase === 'pending' && move.restore.skips_damaged ? 'repairing' : phase;

@@ -18,7 +18,7 @@ import { listKind, readOne } from '#ops/store/read.ts';
 import { inspectStore } from '#ops/store/inspect.ts';
 import { askFloatingAddress, type FetchRoute, fetchRoutes } from './routes.ts';
 import { known } from '#ops/store/known.ts';
-import { readSinglePoints } from './single-points.ts';
+import { readDataLosses, readSinglePoints } from './single-points.ts';
 import { readSystems, tryPairs } from './nodes.ts';
 import { recordsIn, keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
@@ -75,7 +75,10 @@ export async function diagnoseCluster(
   const voters = asksMembers ? await inspectStore(context, (inspector) => inspector.voters()) : undefined;
   const topicsToCheck = requestedTopics.length > 0 ? requestedTopics : defaultTopics(voters);
   const singlePointFacts = topicsToCheck.includes('availability') &&
-    !storeFacts.isNode && { singlePoints: await known(() => readSinglePoints(context, voters)) };
+    !storeFacts.isNode && {
+      singlePoints: await known(() => readSinglePoints(context, voters)),
+      dataLosses: await known(() => readDataLosses(context)),
+    };
   const facts = {
     nowMs: context.clock.now(),
     ...machine,

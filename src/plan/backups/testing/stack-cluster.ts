@@ -45,6 +45,8 @@ export class StackCluster extends ModelCluster {
 
   override runAgents(): void {
     super.runAgents();
+    for (const [id, { forget, recorded = [] }] of this.#prunes())
+      if (!this.pruned.has(id)) this.pruned.set(id, { staying: recorded.filter((kept) => !forget.includes(kept)) });
     for (const order of this.orders()) {
       const { node_id: node, order_id: id, step, task } = order;
       const state = this.tables.liveness.has(node) && !statusOfStep(order) ? this.ends(order) : undefined;
@@ -55,6 +57,10 @@ export class StackCluster extends ModelCluster {
       const result = state === 'failed' ? { problem: 'the disk is full' } : saves && { snapshot };
       this.put('volume-order', { ...order, status: { ...(step && { step }), state, ...result } }, node, id);
     }
+  }
+
+  #prunes() {
+    return entriesOf(this.tables.backups).some(({ record }) => record.prune) ? this.plan().prunes : [];
   }
 
   #nextId(): string {
@@ -95,4 +101,21 @@ export class StackCluster extends ModelCluster {
     this.pass(seconds);
     this.settle();
   }
+}
+
+/** Returns a cluster whose stack is backed up each minute, to a remote target. */
+export function frequentCluster(services?: readonly Service[]): StackCluster {
+  const cluster = new StackCluster(services);
+  const { schedules, tables } = cluster;
+  const everyMinute = '* * * * *';
+  cluster.schedules = {
+    ...schedules,
+    nextRun: (schedule, afterMs) =>
+      schedules.nextRun(schedule.cron === everyMinute ? { ...schedule, cron: '60' } : schedule, afterMs),
+  };
+  cluster.put('stack', { stack: 'shop', backup: { schedule: everyMinute } }, 'shop');
+  const target = tables.backupTargets.get('far')?.record ?? assert.fail();
+  cluster.put('backup-target', { ...target, storage: { type: 's3', location: 'https://s3.example/b' } }, 'far');
+  cluster.settle();
+  return cluster;
 }

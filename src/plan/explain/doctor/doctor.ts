@@ -44,7 +44,10 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
     ...checkBackupTargets(store),
   ],
   machine: checkHost,
-  availability: ({ singlePoints }) => checkIfKnown('availability', singlePoints, checkAvailability),
+  availability: ({ dataLosses, singlePoints }) => [
+    ...checkIfKnown('availability', singlePoints, checkAvailability),
+    ...checkIfKnown('data_loss', dataLosses, (losses) => losses.map(({ finding }) => finding)),
+  ],
   ingress: (facts) => (facts.ingress ? [...checkIngress(facts.ingress), ...checkFloatingAddress(facts)] : []),
   network: ({ pairs, store: { nodes } }) =>
     checkIfKnown('pairs', pairs, (tried) => [

@@ -17,6 +17,7 @@ import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 import type { StoreAccessFacts } from '#plan/explain/findings/facts.ts';
 import type { PairFacts } from './pairs.ts';
+import type { DataLoss } from './data-loss.ts';
 import type { SinglePoint } from './single-points.ts';
 
 /** Everything that `diagnose` reads. */
@@ -32,6 +33,7 @@ export interface DoctorFacts {
   floatingAnswer?: RouteAnswer | undefined;
   pairs?: Known<PairFacts>;
   singlePoints?: Known<readonly SinglePoint[]>;
+  dataLosses?: Known<readonly DataLoss[]>;
   /** By node. */
   systems?: Known<ReadonlyMap<string, Known<OsFacts>>>;
 }

@@ -16,6 +16,7 @@ import { floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-addre
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { readyInstancesOf, type Voter } from '#plan/reboots/impact.ts';
 import { mayWrite } from '#plan/volumes/placement.ts';
+import { dataLossesOf } from './data-loss.ts';
 
 /** A single point of failure, or a part that could not be checked. */
 export interface SinglePoint extends WithActions {
@@ -45,9 +46,10 @@ export function singlePointsOf(
   {
     isPartial,
     nowMs,
+    schedules,
     storeFull,
     tables,
-  }: Pick<ClusterSnapshot, 'isPartial' | 'nowMs' | 'tables'> & { storeFull?: boolean },
+  }: Pick<ClusterSnapshot, 'isPartial' | 'nowMs' | 'schedules' | 'tables'> & { storeFull?: boolean },
   voters: Known<readonly Voter[]>,
   certificates: readonly HostCertificate[],
 ): SinglePoint[] {
@@ -56,6 +58,10 @@ export function singlePointsOf(
   const groupOf = (service: Service) =>
     replicatedVolumeOf(service.run) ? 'replicated' : nodesWithData(tables, service).length > 0 ? 'bound' : 'free';
   const { bound = [], free = [], replicated = [] } = Object.groupBy(services, groupOf);
+  const recovering = dataLossesOf({ ...(isPartial && { isPartial }), nowMs, schedules, tables }).flatMap((loss) =>
+    loss.finding.result === 'pass' ? loss.services : [],
+  );
+  const waiting = bound.filter(({ name, recover }) => !recover || !recovering.includes(name));
   const machinePoints = isPartial
     ? [unchecked('records', beyondStacks)]
     : [
@@ -69,7 +75,7 @@ export function singlePointsOf(
     ...machinePoints,
     ...portPoints(services),
     ...replicaPoints(tables, free),
-    ...dataPoints(tables, bound),
+    ...dataPoints(tables, waiting),
     ...memberPoints(tables, replicated),
     ...recordPoints(tables),
   ];
@@ -281,7 +287,7 @@ function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
 
 function dataPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   const names = services.map((service) => labelWithNodes(service.name, nodesWithData(tables, service)));
-  const advice = advise`give PostgreSQL replicas: ${commandFor('createDatabaseServer', { image: 'IMAGE', name: 'NAME', replicas: 3 })}. Others wait for that machine, or for a restore of their last backup: docs/guides/volume-backups.md`;
+  const advice = advise`give PostgreSQL replicas: ${commandFor('createDatabaseServer', { image: 'IMAGE', name: 'NAME', replicas: 3 })}. Others wait for that machine, unless recover restores their last backup: docs/guides/node-failure.md`;
   return listing('data', 'these services have volumes that exist on one machine only', names, advice);
 }
 

@@ -60,9 +60,11 @@ function followAttempts(why: Why, record: Backup): void {
   const slot = `${record.service}/${record.slot}`;
   if (running) return why.follow(`node ${running.node_id} ${verbs[running.task]} ${slot}`, 'now');
 
+  const { tables } = why.snapshot;
+  const { schedule } = backupSettingsOf(tables.services.get(record.service)?.record ?? {}, tables);
   const whenDue = obstacle === undefined ? why.soon : 'when nothing prevents it';
   for (const task of ['backup', 'verify'] as const) {
-    const atMs = nextAttemptMs(record, task, why.snapshot.nowMs);
+    const atMs = nextAttemptMs(record, task, why.snapshot.nowMs, schedule);
     if (atMs !== undefined)
       why.follow(`the controller ${verbs[task]} ${slot}`, atMs > why.snapshot.nowMs ? timestamp(atMs) : whenDue);
   }

@@ -1,0 +1,83 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { isFrequent, withFrequentDefaults } from './frequent.ts';
+import { frequentCluster, type StackCluster } from './testing/stack-cluster.ts';
+
+function waitMinutes(cluster: StackCluster, minutes: number): void {
+  for (let minute = 0; minute < minutes; minute++) cluster.wait(60);
+}
+
+test('a schedule is frequent if its first field names several minutes', () => {
+  const crons = ['* * * * *', ' */5 * * * *', '0,30 * * * *', '0-9 3 * * *', '0 * * * *', '5 */2 * * *', '@hourly'];
+  assert.deepEqual(
+    crons.map((cron) => isFrequent({ cron })),
+    [true, true, true, true, false, false, false],
+  );
+});
+
+test('a retention without hourly gets that for a frequent schedule, and each set field stays', () => {
+  const schedule = '* * * * *';
+  assert.deepEqual(withFrequentDefaults({ schedule, keep: { daily: 2 } }).keep, { hourly: 24, daily: 2 });
+  const chosen = { keep: { hourly: 0 }, verify: '@hourly' };
+  assert.deepEqual(withFrequentDefaults({ schedule, ...chosen }), chosen);
+  assert.deepEqual(withFrequentDefaults({ keep: { daily: 2 } }), { keep: { daily: 2 }, verify: undefined });
+});
+
+test('a backup that takes longer than a minute is overlapped by none, and followed by one', () => {
+  const cluster = frequentCluster();
+  const before = cluster.backups().length;
+  cluster.ends = ({ app }) => (app?.service === 'shop-db' ? undefined : 'done');
+  waitMinutes(cluster, 5);
+  assert.deepEqual([cluster.backups().length - before, cluster.orders().length], [1, 1]);
+
+  cluster.ends = () => 'done';
+  cluster.settle();
+  assert.equal(cluster.backups().length - before, 2);
+});
+
+test('backups of each minute keep one of each hour, are pruned in batches, and are verified once a day', () => {
+  const cluster = frequentCluster();
+  const work = { verify: 0, prune: 0 };
+  cluster.ends = ({ app, forget = [], task }) => {
+    if (app?.service === 'shop-db' && task === 'verify') work.verify++;
+    if (app?.service === 'shop-db' && forget.length > 0) work.prune++;
+    return 'done';
+  };
+  for (let hour = 0; hour < 3; hour++) {
+    cluster.wait(3600 - 15 * 60);
+    waitMinutes(cluster, 15);
+  }
+  const hours = new Set(cluster.backups().flatMap(({ at, isComplete }) => (isComplete ? at.slice(11, 13) : [])));
+  assert.deepEqual([...hours], ['03', '02', '01', '00']);
+  assert.ok(cluster.backups().length < 16);
+  assert.deepEqual(work, { verify: 0, prune: 2 });
+
+  cluster.wait(86_400);
+  waitMinutes(cluster, 3);
+  assert.equal(work.verify, 1);
+});
+
+test('the daily verification checks all parts of one backup, although newer ones are made meanwhile', () => {
+  const cluster = frequentCluster();
+  const verified = new Set<string | undefined>();
+  cluster.ends = ({ app, snapshot, task }) => {
+    if (task !== 'verify') return 'done';
+    verified.add(cluster.snapshotsOf(app?.service ?? '').find(({ id }) => id === snapshot)?.run);
+    return undefined;
+  };
+  cluster.wait(86_400);
+  waitMinutes(cluster, 2);
+  const record = cluster.ends;
+  cluster.ends = (order) => record(order) ?? 'done';
+  waitMinutes(cluster, 2);
+  assert.equal(verified.size, 1);
+});
+
+test('frequent backups continue within minutes after a long outage of their target', () => {
+  const cluster = frequentCluster();
+  cluster.ends = () => 'failed';
+  for (let turn = 0; turn < 8; turn++) cluster.wait(3600);
+  cluster.ends = () => 'done';
+  waitMinutes(cluster, 7);
+  assert.ok(cluster.newest().isComplete);
+});

@@ -1,0 +1,33 @@
+// What differs for a schedule with several backups in an hour. Pure.
+// Guarantees: such backups do not displace those of the last hours, and their cost does not include a verification and a
+// prune each.
+import type { BackupSettings } from '#model/core/generated.ts';
+import type { Schedule } from '#plan/core/cluster/snapshot.ts';
+
+const defaultKeep = { last: 3, daily: 7, weekly: 4, monthly: 6 };
+
+/** With the default retention, a repository then stays below the 100 snapshots that an agent lists. */
+const prunedAtOnce = 20;
+
+/** The longest pause after failed backups. A longer one would lose more than the outage of the target. */
+export const maxFrequentPauseMs = 300_000;
+
+/** Checks whether a schedule has several times in one hour: its first field names more than one minute. */
+export function isFrequent(schedule: Pick<Schedule, 'cron'> | undefined): boolean {
+  const [minutes = ''] = schedule?.cron.trim().split(/\s/, 1) ?? [];
+  return /[*,/-]/.test(minutes);
+}
+
+/** Returns the retention and the schedule of verifications, with the defaults that suit the schedule of backups. */
+export function withFrequentDefaults({ keep, schedule = '', verify }: BackupSettings): {
+  keep: NonNullable<BackupSettings['keep']>;
+  verify: string | undefined;
+} {
+  if (!isFrequent({ cron: schedule })) return { keep: keep ?? defaultKeep, verify };
+  return { keep: { hourly: 24, ...(keep ?? { ...defaultKeep, last: 10 }) }, verify: verify ?? '@daily' };
+}
+
+/** Returns the expired backups that are deleted now. A prune costs more than a small backup, so frequent ones wait. */
+export function dueForDeletion(schedule: Schedule | undefined, expired: string[]): string[] {
+  return isFrequent(schedule) && expired.length < prunedAtOnce ? [] : expired;
+}

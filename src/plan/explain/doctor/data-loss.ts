@@ -1,0 +1,169 @@
+// Says for each app how much it would lose if a machine with its data were lost now. Pure.
+// Guarantees: counts only the backups that a restore would use. An app passes only if `recover` would restore all of its
+// data. The age is that of its oldest part.
+import { adviceFields, advise, commandFor, type Advice } from '#model/core/advice.ts';
+import { age } from '#model/core/duration.ts';
+import type { Service, Volume } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { requestedDatabasesOf } from '#model/databases/requests.ts';
+import { isMachineFile, replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { pointAfterDump } from '#plan/backups/archives.ts';
+import { isRemote } from '#plan/backups/repository.ts';
+import { backupSettingsOf, coverageOf } from '#plan/backups/settings.ts';
+import { usedSourcesOf } from '#plan/backups/slot-data.ts';
+import { isUsable, newestWhole, type WholeBackup } from '#plan/backups/stack-backups.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import type { Finding } from '#plan/core/finding.ts';
+import { backupToRecover } from '#plan/moves/recover-stack.ts';
+import { whyMayRun } from '#plan/moves/recover.ts';
+import { backupOf, groupOfRestore } from '#plan/moves/restore-request.ts';
+import { machineOf } from '#plan/nodes/node-health.ts';
+import { slotName } from '#plan/volumes/move-record.ts';
+import { notChecked } from './finding.ts';
+
+type Facts = Pick<ClusterSnapshot, 'isPartial' | 'nowMs' | 'schedules' | 'tables'>;
+
+/** What an app would lose. */
+export interface DataLoss {
+  /** The names of its own services. */
+  services: string[];
+  finding: Finding;
+}
+
+/** The data of one slot, which exists on one machine only. */
+interface SlotData {
+  service: Service;
+  slot: number;
+  volume: Volume;
+  sources: string[];
+}
+
+/** The time and the target of the data that a restore would use. */
+type Saved = { at: string; target: string };
+
+/** Returns what each stack, and each service without one, would lose. An app without data on one machine is left out. */
+export function dataLossesOf(facts: Facts): DataLoss[] {
+  const { tables } = facts;
+  const services = [...tables.services.values()].flatMap(({ record }) => (record.kind === 'job' ? [] : record));
+  const apps = Map.groupBy(services, ({ name, stack }) => (stack === undefined ? `service ${name}` : `stack ${stack}`));
+
+  return [...apps]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .flatMap(([app, own]) => {
+      const finding = checkApp(facts, app, own);
+      return finding ? { services: own.map(({ name }) => name), finding: { check: 'data_loss', ...finding } } : [];
+    });
+}
+
+function checkApp(facts: Facts, app: string, own: readonly Service[]): Omit<Finding, 'check'> | undefined {
+  const { tables } = facts;
+  const serverNames = own.flatMap(requestedDatabasesOf).map(({ server }) => server);
+  const unknown = serverNames.find((name) => !tables.services.has(name));
+  if (unknown !== undefined)
+    return notChecked({
+      unknown: `the database server ${unknown} of the ${app} is missing, invalid or hidden by your roles`,
+      next: advise`ask an operator to check it: ${commandFor('diagnoseCluster', { topics: ['availability'] })}`,
+    });
+
+  const servers = serverNames.flatMap((name) => tables.services.get(name)?.record ?? []);
+  const slots = [...new Set([...own, ...servers])].flatMap((service) => slotsOf(tables, service));
+  return slots.length === 0 ? undefined : lossOf(facts, app, own[0]?.stack, slots);
+}
+
+function slotsOf(tables: ClusterTables, service: Service): SlotData[] {
+  if (replicatedVolumeOf(service.run)) return [];
+  return [...(tables.volumes.get(service.name)?.values() ?? [])].flatMap(({ record: volume }) => {
+    const sources = usedSourcesOf(volume, service).filter((source) => !isMachineFile(source));
+    return sources.length === 0 ? [] : { service, slot: Number(volume.slot), volume, sources };
+  });
+}
+
+const nameOf = ({ service, slot }: SlotData): string => slotName({ service: service.name, slot });
+
+function lossOf(
+  facts: Facts,
+  app: string,
+  stack: string | undefined,
+  slots: readonly SlotData[],
+): Omit<Finding, 'check'> {
+  const { nowMs, tables } = facts;
+  const warning = (text: string, advice: string | Advice): Omit<Finding, 'check'> => ({
+    result: 'warn',
+    message: `the ${app} would lose ${text}`,
+    ...adviceFields(advice),
+  });
+
+  const recoversAlone = slots.some(({ service }) => service.recover);
+  const whole =
+    backupToRecover(tables, stack) ?? (stack === undefined || recoversAlone ? undefined : newestWhole(tables, stack));
+  const saved = slots.flatMap((slot) => {
+    const backup = savedOf(tables, slot, whole);
+    return backup ? { ...slot, ...backup } : [];
+  });
+  const isSaved = (source: string): boolean =>
+    saved.some(
+      ({ service, sources }) => sources.includes(source) && coverageOf(source, service, tables) === 'included',
+    );
+  const unsaved = [...new Set(slots.flatMap(({ sources }) => sources))].filter((source) => !isSaved(source));
+
+  const [oldest] = saved.toSorted((a, b) => (a.at < b.at ? -1 : 1));
+  const losses = [
+    ...(oldest ? [`the writes of the last ${age(nowMs - (parseTimestamp(oldest.at) ?? 0))}`] : []),
+    ...(unsaved.length > 0 ? [`all of ${unsaved.join(', ')}, for which it has no usable backup`] : []),
+  ].join(', and ');
+  const isUnexpected = ({ service, sources }: SlotData): boolean =>
+    sources.some((source) => unsaved.includes(source) && coverageOf(source, service, tables) !== 'excluded');
+  if (!oldest || slots.some(isUnexpected))
+    return warning(losses, advise`back it up. To see what prevents that: ${commandFor('listProblems')}`);
+
+  const local = saved.find(({ target }) => {
+    const record = tables.backupTargets.get(target)?.record;
+    return !record || !isRemote(record);
+  });
+  if (local)
+    return warning(
+      `${losses}, or all its data unless the directory of the target ${local.target} is on another machine`,
+      advise`back up to S3 or SFTP: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
+    );
+
+  const [obstacle] = saved.flatMap((slot) => whyNotRecovered(facts, slot) ?? []);
+  if (obstacle === undefined)
+    return { result: 'pass', message: `the ${app} would lose ${losses}, and recover would restore it` };
+  return warning(
+    `${losses}, and wait for an operator: ${obstacle}`,
+    'to have it restored on another machine by itself, see docs/guides/node-failure.md#restore-an-app-automatically',
+  );
+}
+
+/** Returns the newest data of a slot that a restore would use: that in `whole`, unless it is a server of `db create`. */
+function savedOf(tables: ClusterTables, data: SlotData, whole: WholeBackup | undefined): Saved | undefined {
+  const point = pointAfterDump(tables, data.service.name);
+  if (point) return { at: point.at, target: point.target.name };
+
+  const part = whole?.parts.find((candidate) => slotName(candidate) === nameOf(data) && !candidate.databases);
+  if (part) return data.sources.some((source) => part.sources.includes(source)) ? part.snapshot : undefined;
+
+  const record = backupOf(tables, { service: data.service.name, slot: data.slot });
+  return record?.snapshots.find((snapshot) => isUsable(record, snapshot));
+}
+
+/** Returns why `recover` would not restore a slot after the loss of its machine, now or just before its next backup. */
+function whyNotRecovered({ isPartial, nowMs, schedules, tables }: Facts, data: SlotData & Saved): string | undefined {
+  const { at, service, slot, sources, volume } = data;
+  if (!service.recover) return `${service.name} has no recover`;
+  const path = sources.find((source) => source.startsWith('/'));
+  if (path !== undefined) return `${path} is a bind mount`;
+
+  const atMs = parseTimestamp(at) ?? 0;
+  const limitMs = 1000 * service.recover.max_age_s;
+  if (nowMs - atMs > limitMs) return `the backup of ${nameOf(data)} is older than recover.max_age_s`;
+  const { schedule } = backupSettingsOf(service, tables);
+  const nextMs = (schedule && schedules.nextRun(schedule, atMs)) ?? Infinity;
+  if (nextMs - atMs > limitMs && !pointAfterDump(tables, service.name))
+    return `the backup of ${nameOf(data)} gets older than recover.max_age_s before the next one is due`;
+
+  const machine = machineOf(tables, volume.node_id);
+  const hasOtherMachine = tables.liveness.keys().some((node) => machineOf(tables, node) !== machine);
+  if (!isPartial && !hasOtherMachine) return 'no other machine is up';
+  return whyMayRun(tables, groupOfRestore(tables, { service: service.name, slot }, volume.node_id));
+}

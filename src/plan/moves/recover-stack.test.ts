@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Move, Service } from '#model/core/generated.ts';
+import { frequentCluster, shopService, type StackCluster } from '#plan/backups/testing/stack-cluster.ts';
+import { dataLossesOf } from '#plan/explain/doctor/data-loss.ts';
+import { singlePointsOf } from '#plan/explain/doctor/single-points.ts';
+import { explainMove, movesOf } from '#plan/volumes/move-record.ts';
+
+const recovering = { recover: { max_age_s: 300 }, disconnect: { stop_after_s: 30 } };
+
+/** Creates the stack with its database on n0, and its files on `filesOn`. Its backups are at a remote target. */
+function shop({ filesOn = 'n0', web = recovering as Partial<Service> } = {}): StackCluster {
+  const cluster = frequentCluster([shopService('db', recovering)]);
+  if (filesOn !== 'n0') cluster.addNode(filesOn, { api_port: 9102 });
+  const first = cluster.node('n0') ?? assert.fail();
+  if (filesOn !== 'n0') cluster.put('node', { ...first, intent: 'cordoned' });
+  cluster.put('service', shopService('web', web));
+  cluster.settle();
+  cluster.put('node', first);
+  for (const id of ['n8', 'n9']) cluster.addNode(id, { api_port: 9102 });
+  for (let minute = 0; minute < 2; minute++) cluster.wait(60);
+  return cluster;
+}
+
+function lose(cluster: StackCluster, node = 'n0'): void {
+  cluster.die(node);
+  cluster.silentForMs.set(node, 20_000);
+  for (let turn = 0; turn < 4; turn++) cluster.wait(30);
+}
+
+const moves = (cluster: StackCluster): Move[] => movesOf(cluster.tables).map(({ record }) => record);
+const blocked = (cluster: StackCluster): string => cluster.status('shop-db')?.blocked[0]?.message ?? '';
+const restoredOf = (cluster: StackCluster) =>
+  moves(cluster)
+    .flatMap(({ phase, restore }) => (restore?.parts ?? []).map(({ service, snapshot }) => [service, snapshot, phase]))
+    .sort();
+
+for (const filesOn of ['n0', 'n1'])
+  test(`with its files on ${filesOn}, a stack is restored from its newest whole backup, and not from a newer part`, () => {
+    const cluster = shop({ filesOn });
+    const expected = cluster.newest().parts.map(({ service, snapshot }) => [service, snapshot?.id, 'done']);
+    cluster.ends = ({ app, task }) => (task === 'backup' && app?.service === 'shop-db' ? undefined : 'done');
+    cluster.wait(60);
+    assert.notEqual(cluster.snapshotsOf('shop-web')[0]?.id, expected[1]?.[1]);
+
+    lose(cluster);
+    assert.deepEqual(restoredOf(cluster), expected);
+    const [db, web] = ['shop-db', 'shop-web'].map((name) =>
+      cluster.assignments(name).find(({ desired }) => desired === 'running'),
+    );
+    assert.ok(db && db.node_id !== 'n0');
+    assert.ok(web && web.node_id !== 'n0');
+    assert.equal(moves(cluster)[0]?.restore?.mismatch, undefined);
+
+    cluster.ends = () => 'done';
+    const restoredAt = cluster.nowMs;
+    for (let minute = 0; minute < 4; minute++) cluster.wait(60);
+    assert.ok(cluster.newest().isComplete && Date.parse(cluster.newest().at) > restoredAt);
+  });
+
+test('a service without recover keeps its data, and the restore says how much younger that is', () => {
+  const cluster = shop({ filesOn: 'n1', web: {} });
+  lose(cluster);
+  const [move, other] = moves(cluster);
+  assert.deepEqual([move?.service, move?.phase, other], ['shop-db', 'done', undefined]);
+  assert.match(
+    explainMove(cluster.tables, move ?? assert.fail()).message,
+    /the data of shop-web\/0 is \d+[sm] younger/,
+  );
+});
+
+test('a whole backup that is too old is not replaced by younger parts', () => {
+  const cluster = shop();
+  cluster.ends = ({ app }) => (app?.service === 'shop-web' ? 'failed' : 'done');
+  for (let minute = 0; minute < 7; minute++) cluster.wait(60);
+  lose(cluster);
+  assert.deepEqual(moves(cluster), []);
+  assert.match(blocked(cluster), /was \d+m old at the loss/);
+});
+
+test('a failure on the surviving node replaces nothing, and is retried after a pause; a cancel is not', () => {
+  const cluster = shop({ filesOn: 'n1' });
+  cluster.ends = ({ node_id: node, step, task }) =>
+    task === 'restore' && step === 'prepare' && node === 'n1' ? 'failed' : 'done';
+  cluster.die('n0');
+  cluster.silentForMs.set('n0', 20_000);
+  while (moves(cluster).length === 0) cluster.wait(10);
+  cluster.wait(10);
+  assert.equal(moves(cluster).length, 2);
+  assert.match(blocked(cluster), /has failed, and is repeated/);
+
+  cluster.ends = ({ step }) => (step === 'prepare' ? undefined : 'done');
+  cluster.wait(120);
+  const move = moves(cluster).find(({ phase, to }) => phase === 'copying' && to === 'n1') ?? assert.fail();
+  cluster.put('move', { ...move, desired: 'cancelled' }, move.service, move.move_id);
+  for (let day = 0; day < 3; day++) cluster.wait(86_400);
+  assert.match(blocked(cluster), /an operator has cancelled/);
+  assert.equal(cluster.tables.volumes.get('shop-db')?.get('0')?.record.node_id, 'n0');
+});
+
+const lossOf = (cluster: StackCluster): string =>
+  dataLossesOf(cluster.snapshot())
+    .map(({ finding }) => `${finding.result}: ${finding.message}`)
+    .join('\n');
+const hasDataPoint = (cluster: StackCluster): boolean =>
+  singlePointsOf(cluster.snapshot(), { value: [] }, []).some(({ part }) => part === 'data');
+
+test('doctor counts the loss from the newest whole backup, and passes only while recover would restore it', () => {
+  const cluster = shop();
+  const savedMs = Date.parse(cluster.newest().at);
+  cluster.ends = ({ app }) => (app?.service === 'shop-web' ? 'failed' : 'done');
+  cluster.wait(90);
+  const lost = `${Math.floor((cluster.nowMs - savedMs) / 1000)}s`;
+  assert.equal(
+    lossOf(cluster),
+    `pass: the stack shop would lose the writes of the last ${lost}, and recover would restore it`,
+  );
+  assert.equal(hasDataPoint(cluster), false);
+
+  cluster.wait(300);
+  assert.match(lossOf(cluster), /^warn: .* the last 6m, and wait for an operator: .* is older than recover.max_age_s$/);
+  assert.equal(hasDataPoint(cluster), true);
+});
+
+test('doctor names what would keep an app from being restored', () => {
+  const { run } = shopService('web');
+  const withVolume = (source: string): Partial<Service> => ({
+    ...recovering,
+    run: { ...run, volumes: [...(run?.volumes ?? []), { source, target: '/more' }] },
+  });
+  const cases: [Partial<Service>, RegExp][] = [
+    [{}, /shop-web has no recover$/],
+    [{ ...recovering, backup: { schedule: '3600' } }, /gets older than recover.max_age_s before the next one is due$/],
+    [{ ...recovering, backup: { enabled: false } }, /and all of shop_web, for which it has no usable backup/],
+    [{ ...withVolume('shop_cache'), backup: { exclude: ['cache'] } }, /^pass: .*, and all of shop_cache/],
+  ];
+  for (const [web, expected] of cases) assert.match(lossOf(shop({ web })), expected);
+
+  const cluster = shop();
+  cluster.put('service', shopService('import', { kind: 'job', ports: {}, protocol: 'tcp', ...(run && { run }) }));
+  assert.match(lossOf(cluster), /the job shop-import writes to it/);
+
+  const target = cluster.tables.backupTargets.get('far')?.record ?? assert.fail();
+  cluster.put('backup-target', { ...target, storage: { type: 'directory', location: '/far' } }, 'far');
+  assert.match(
+    lossOf(cluster),
+    /^warn: .* or all its data unless the directory of the target far is on another machine$/,
+  );
+});

@@ -59,6 +59,7 @@ as_reader() {
   password=$(cat /proc/sys/kernel/random/uuid)
   create_reader
   (
+    # shellcheck disable=SC2031 # It reads no earlier login.
     export PGUSER="$reader" PGPASSWORD="$password" LC_ALL=C
     "$@"
   ) 2>"$work/refusal" && return

@@ -10,7 +10,7 @@ echo 'SELECT;' >"$dump/globals.sql"
 sql -c "SELECT DISTINCT format('CREATE ROLE %I;', rolname) FROM pg_shdepend JOIN pg_roles r ON r.oid = refobjid, pg_database d
   WHERE datname = 'photoncloud_restore' AND d.oid IN (dbid, objid) AND rolname ~ '^[a-z0-9_.-]+$'" >>"$dump/globals.sql"
 
-. ./dump-database.sh
+. ../postgres/dump-database.sh
 name_reader
 dump_database photoncloud_restore "$dump/$oid.dump"
 echo "$oid photoncloud_restore" >"$dump/databases"

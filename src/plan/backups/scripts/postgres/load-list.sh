@@ -47,6 +47,7 @@ as_owner() {
   printf '\\set password %s\n' "$password" >variables
   sql --set "loader=$loader" --set "role=$role" -f variables -f lend &&
     (
+      # shellcheck disable=SC2030 # The login ends with the subshell.
       export PGUSER="$loader" PGPASSWORD="$password"
       restore list --no-owner --role="$role"
     )

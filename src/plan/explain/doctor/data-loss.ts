@@ -57,6 +57,9 @@ export function dataLossesOf(facts: Facts): DataLoss[] {
 
 function checkApp(facts: Facts, app: string, own: readonly Service[]): Omit<Finding, 'check'> | undefined {
   const { tables } = facts;
+  // A clone has no backups on purpose.
+  if (tables.stacks.get(own[0]?.stack ?? '')?.record.clone) return undefined;
+
   const serverNames = own.flatMap(requestedDatabasesOf).map(({ server }) => server);
   const unknown = serverNames.find((name) => !tables.services.has(name));
   if (unknown !== undefined)

@@ -35,7 +35,7 @@ export {
   waitCommit,
 } from './stacks/following.ts';
 export { handBackStack } from './stacks/hand-back.ts';
-export { compareDeployments, exportStack, stackHistory } from './stacks/history.ts';
+export { compareDeployments, exportStack, listRollbackBackups, stackHistory } from './stacks/history.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 export {
   deleteDefaults,

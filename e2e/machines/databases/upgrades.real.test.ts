@@ -1,16 +1,13 @@
 // Real PostgreSQL, MariaDB and Redis keep the data of their apps through upgrades, also through one that fails.
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { machine } from 'node:os';
-import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
-import { condaProgram } from '#testing/real-parts.ts';
 import { readRecord } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import {
+  addPostgres18,
   appOf,
   type DatabaseCommands,
   databaseCommands,
@@ -40,34 +37,9 @@ before(async () => {
   on = databaseCommands(cluster);
   const { first } = cluster;
   await addDatabaseImages([first], ['postgres', 'mariadb', 'redis']);
-  const prefix = join(condaProgram('postgresql'), '../..');
-  // Programs of conda-forge also need the parts of the C library that Debian's no longer name.
-  const parts = ['pthread.so.0', 'dl.so.2', 'rt.so.1', 'util.so.1', 'resolv.so.2'].map((name) => `lib${name}`);
-  const libraries = ['-C', `/usr/lib/${machine()}-linux-gnu`, '--transform=s,^lib,lib/lib,S', ...parts];
-  const archive = spawn('tar', ['-cC', prefix, '--exclude=*.a', './bin', './lib', './share', ...libraries], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  await first.must('mkdir /srv/image; cat >/srv/image/18.tar', { input: archive.stdout });
-  const path = `${prefix}/bin:/usr/local/bin:/usr/bin:/usr/sbin:/bin`;
-  // From version 18 on, the official image has its volume above a data directory for each version.
-  await first.write(
-    '/srv/image/Dockerfile',
-    `FROM ${postgres(15)} AS earlier
-ADD 18.tar ${prefix}
-ENV PATH=${path}
-FROM scratch
-COPY --from=earlier / /
-ENV PATH=${path} PG_MAJOR=18 PGDATA=/var/lib/postgresql/18/docker
-RUN rmdir /var/lib/postgresql/data; chown postgres /run/postgresql /var/lib/postgresql; chmod 1777 /var/lib/postgresql
-VOLUME /var/lib/postgresql
-EXPOSE 5432
-STOPSIGNAL SIGINT
-ENTRYPOINT ["docker-entrypoint.sh"]
-CMD ["postgres"]`,
-  );
+  const prefix = await addPostgres18(first);
   // The image of "version 16" lacks an extension of the app.
-  await first.must(`docker build --quiet --tag ${postgres(18)} /srv/image
-    docker build --quiet --target earlier --tag localhost/earlier /srv/image
+  await first.must(`docker build --quiet --target earlier --tag localhost/earlier /srv/image
     printf 'FROM localhost/earlier\\nRUN find ${prefix} -name citext.control -exec rm {} +\\n' | docker build --quiet --tag ${postgres(16)} -
     docker tag localhost/mariadb:10 localhost/mariadb:11; docker tag localhost/redis:7 localhost/redis:8`);
   await on.createApps();

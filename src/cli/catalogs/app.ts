@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { commandLine } from '#model/core/advice.ts';
-import { collect, deploymentFlags, timeoutOf } from '#cli/core/command.ts';
+import { collect, deploymentFlags, noBackupFlag, timeoutOf } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag } from '#cli/output/host-access.ts';
 import { printTable, printText, printWarnings, progressContext } from '#cli/output/result.ts';
@@ -76,6 +76,7 @@ function withOptions(command: Command<[string]>) {
     .option('--env-file <file>', "environment variables that replace the template's, as lines NAME=VALUE")
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
+    .addOption(noBackupFlag())
     .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
     .option(
       '--ignore-data-on <node>',
@@ -91,6 +92,7 @@ type Flags = ReturnType<ReturnType<typeof withOptions>['opts']>;
 
 /** Converts the flags into the input of an app's deployment, and reads `--env-file`. */
 async function inputOf({
+  backup,
   dataOn,
   envFile,
   host,
@@ -102,7 +104,15 @@ async function inputOf({
     throw new PhotonError('invalid_argument', `could not read --env-file: ${message}`);
   };
   const variables = envFile === undefined ? {} : importEnvFile(await readFile(envFile, 'utf8').catch(unreadable));
-  return { dataOn, ignoreDataOn, keepImages, laterRevisions, hosts: host?.map(parseHostFlag), variables };
+  return {
+    dataOn,
+    ignoreDataOn,
+    keepImages,
+    noBackup: !backup,
+    laterRevisions,
+    hosts: host?.map(parseHostFlag),
+    variables,
+  };
 }
 
 /** Asks for the host name and the variables that the flags lack. Without a terminal, the operation names them. */

@@ -99,6 +99,10 @@ export function deploymentFlags<Arguments extends unknown[], Options extends Rec
     .addOption(new Option('--detach', 'do not wait for the outcome of the deployment').conflicts('wait'));
 }
 
+/** Returns `--no-backup`, for a command that can give a stack's services other images. Its value is `backup`. */
+export const noBackupFlag = () =>
+  new Option('--no-backup', 'take no backup before a service with data gets another image');
+
 /** The values of `deploymentFlags`. */
 export interface DeploymentFlags {
   detach?: boolean | undefined;

@@ -209,12 +209,17 @@ function addChanges(db: Command): void {
         id === undefined ? exitCodes.done : await showChange(context, server, { ...started, request_id: id });
       if (code !== exitCodes.done) return code;
       const volume = id === undefined ? undefined : await readPreviousVolume(context, server);
-      const { members } = (await context.ops.listDatabases()).find((database) => database.server === server) ?? {};
+      const { members, unmanaged } =
+        (await context.ops.listDatabases()).find((database) => database.server === server) ?? {};
       const suffix = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
+      const next =
+        unmanaged && id !== undefined
+          ? 'Give it this image in its compose file too; its volume keeps its name there\n'
+          : '';
       printText(
         context,
         { server, image: started.image, previous_volume: volume },
-        () => `${server} runs ${started.image}${visible(suffix)}\n`,
+        () => `${server} runs ${started.image}${visible(suffix)}\n${next}`,
       );
       return exitCodes.done;
     });

@@ -1,12 +1,15 @@
 // rollout undo: rolls back a service to one of its revisions, or a stack to one of its deployments.
 import { type Command, Option } from '@commander-js/extra-typings';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isOfDeployment } from '#model/secrets/secrets.ts';
 import type { Undone } from '#ops/apps/rollouts.ts';
-import { collect, deploymentFlags } from '#cli/core/command.ts';
+import { collect, deploymentFlags, noBackupFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import { differenceLines } from '#ops/store/differences.ts';
+import { restoreWhole } from '#cli/backups/stack.ts';
+import { progressContext } from '#cli/output/result.ts';
 import { programOf } from '#cli/output/columns.ts';
 import { visible } from '#platform/terminal.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
@@ -31,6 +34,17 @@ export function undoOptions(command: Command<[string]>) {
       ).conflicts('restoreEnv'),
     )
     .option('--prune', 'for a stack: delete its services that are not in the compose files', false)
+    .addOption(
+      new Option('--with-data', 'for a stack: also restore the backup from before the update').conflicts([
+        'restoreEnv',
+        'restoreAllEnv',
+        'prune',
+        'detach',
+        'wait',
+      ]),
+    )
+    .addOption(yesFlag('with --with-data: do not ask for confirmation'))
+    .addOption(noBackupFlag())
     .addOption(allowFlag());
 }
 
@@ -45,14 +59,43 @@ export function undoDeployment(context: Context, stack: string, flags: UndoFlags
     });
 
   const to = flags.to === undefined ? undefined : Number(flags.to);
+  if (flags.withData) return undoWithData(context, stack, to, flags);
+
   const run = (consent: Consent) =>
-    context.ops.rollbackStack({ stack, to, prune, restoreEnv, restoreAllEnv, ...consent });
+    context.ops.rollbackStack({ stack, to, prune, restoreEnv, restoreAllEnv, noBackup: !flags.backup, ...consent });
   return deploy(context, stack, run, deployFlags(flags));
+}
+
+/** Restores the backup from before an update together with its deployment, and returns the exit code. */
+async function undoWithData(
+  context: Context,
+  stack: string,
+  to: number | undefined,
+  flags: UndoFlags,
+): Promise<number> {
+  const backups = await context.ops.listRollbackBackups({ stack });
+  const backup = backups.find(({ deployment, is_default: isDefault }) =>
+    to === undefined ? isDefault : deployment === to,
+  );
+  if (!backup) {
+    const update = to === undefined ? 'its last change' : `the update of deployment ${to}`;
+    const others = backups.map(({ at, deployment }) => `--to ${deployment} has the data of ${at}. `).join('');
+    throw new PhotonError('not_found', `the stack ${stack} has no backup from before ${update}; nothing was written`, {
+      next: advise`${others}To restore any other backup with its deployment, see: ${commandFor('listBackups', { slots: stack })}`,
+    });
+  }
+
+  const { at, backup_id: id, deployment } = backup;
+  progressContext(context).terminal.out(
+    `stack/${stack} rolls back to deployment ${deployment} with its data. That sets aside all writes since ${at}\n`,
+  );
+  return restoreWhole(context, { stack, backup: id, withDeployment: true }, flags.yes, flags);
 }
 
 /** Requests a previous revision of a service, and returns the exit code. It waits only with `--wait`. */
 export async function undoRevision(context: Context, service: string, flags: UndoFlags): Promise<number> {
   const { allowHostAccess, prune, restoreAllEnv, restoreEnv, to, wait } = flags;
+  if (flags.withData) throw needsStack('--with-data', service);
   if (prune) throw needsStack('--prune', service);
   if (restoreEnv || restoreAllEnv) throw needsStack('restoring environment variables', service);
 

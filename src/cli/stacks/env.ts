@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
-import { deploymentFlags, timeoutOf } from '#cli/core/command.ts';
+import { deploymentFlags, noBackupFlag, timeoutOf } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import {
   findServiceOrStack,
@@ -32,7 +32,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
     .run(async (context, subject, services) =>
       printVariables(context, await findServiceOrStack(context, subject, 'read'), services),
     );
-  deploymentFlags(command('set').addOption(fromFileFlag()).addOption(allowFlag()))
+  deploymentFlags(command('set').addOption(noBackupFlag()).addOption(fromFileFlag()).addOption(allowFlag()))
     .argument('<name>')
     // Commander would print them.
     .allowExcessArguments()
@@ -43,13 +43,13 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
       const value = await readValue(context, { name, file: flags.fromFile, stdin, usage });
       return changeVariables(context, owner, { [name]: value }, flags);
     });
-  deploymentFlags(command('import').addOption(allowFlag()))
+  deploymentFlags(command('import').addOption(noBackupFlag()).addOption(allowFlag()))
     .argument('<file>')
     .run(async (context, subject, file, flags) => {
       const variables = await readEnvFile(file, stdin);
       return changeVariables(context, await findServiceOrStack(context, subject, 'change'), variables, flags);
     });
-  deploymentFlags(command('unset').addOption(allowFlag()))
+  deploymentFlags(command('unset').addOption(noBackupFlag()).addOption(allowFlag()))
     .argument('<name...>')
     .run(async (context, subject, names, flags) => {
       const variables = Object.fromEntries(names.map((name) => [name, null]));
@@ -63,10 +63,11 @@ function changeVariables(
   context: Context,
   { service, stack }: ServiceOrStack,
   variables: Record<string, string | null>,
-  flags: Flags,
+  flags: Flags & { backup: boolean },
 ): Promise<number> {
   if (stack === undefined) return changeServiceFrom(context, { service, variables }, flags);
-  const run = (consent: Consent) => context.ops.setStackVariables({ stack, setVariables: variables, ...consent });
+  const run = (consent: Consent) =>
+    context.ops.setStackVariables({ stack, setVariables: variables, noBackup: !flags.backup, ...consent });
   return showingRequestedBuild(context, stack, timeoutOf(flags), () => deploy(context, stack, run, deployFlags(flags)));
 }
 

@@ -23,7 +23,16 @@ import { offerTraefikRoutes } from './traefik.ts';
 /** Longer than a build and a rollout. */
 const defaultWaitMs = 2 * 3_600_000;
 /** Only `stack approve` grants: a deployer may have chosen the stored ref, and the command names no commit. */
-const localOnly = ['build', 'keepImages', 'takeOver', 'dataOn', 'ignoreDataOn', 'allowHostAccess', 'laterRevisions'];
+const localOnly = [
+  'backup',
+  'build',
+  'keepImages',
+  'takeOver',
+  'dataOn',
+  'ignoreDataOn',
+  'allowHostAccess',
+  'laterRevisions',
+];
 
 /** Adds the options of `stack deploy` for a repository. */
 export function gitOptions<Arguments extends unknown[], Options extends Record<string, unknown>>(

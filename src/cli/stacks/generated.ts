@@ -23,6 +23,7 @@ interface GeneratedFlags extends DeploymentFlags, DataChoice {
   image?: string | undefined;
   host?: string[] | false | undefined;
   envFile?: readonly string[] | undefined;
+  backup: boolean;
   dryRun: boolean;
   keepImages: boolean;
   prune: boolean;
@@ -68,7 +69,20 @@ export function deployWithoutCompose(context: Context, stack: string, flags: Gen
   const files = { ...(directory !== undefined && readAppFiles()), ...readEnvFiles(envFile) };
   const origin = { type: 'files', machine: hostname(), ...(directory && { directory }) } as const;
   const hosts = host === false ? [] : host?.map(appHostOf);
-  const input = { stack, origin, image, directory, files, hosts, prune, keepImages, dataOn, ignoreDataOn, rehearse };
+  const input = {
+    stack,
+    origin,
+    image,
+    directory,
+    files,
+    hosts,
+    prune,
+    keepImages,
+    noBackup: !flags.backup,
+    dataOn,
+    ignoreDataOn,
+    rehearse,
+  };
   if (dryRun) return preview(context, context.ops.diffGenerated(input));
 
   const hasDockerfile = 'Dockerfile' in files || 'dockerfile' in files;

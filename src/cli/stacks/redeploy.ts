@@ -7,7 +7,7 @@ import { type Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { visible } from '#platform/terminal.ts';
-import { type DeploymentFlags, deploymentFlags, timeoutOf } from '#cli/core/command.ts';
+import { type DeploymentFlags, deploymentFlags, noBackupFlag, timeoutOf } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { allowFlag, type GrantFlags } from '#cli/output/host-access.ts';
@@ -33,17 +33,20 @@ export function addStackEdit(stacks: Command, env: Environment): void {
   deploymentFlags(stacks.command('edit <stack>').addOption(allowFlag()))
     .argument('[name]', 'a path from the first compose file, such as .env; by default that compose file')
     .option('--prune', 'delete services of the stack that are not in the compose files', false)
-    .run((context, stack, file, flags) => edit(context, { stack, file, prune: flags.prune }, flags, editorOf(env)));
+    .addOption(noBackupFlag())
+    .run((context, stack, file, flags) =>
+      edit(context, { stack, file, prune: flags.prune, noBackup: !flags.backup }, flags, editorOf(env)),
+    );
 }
 
 /** Opens a file of a stack in the user's editor, and deploys it. An edit that was not deployed is kept on disk. */
 async function edit(
   context: Context,
-  input: { stack: string; file: string | undefined; prune: boolean },
+  input: { stack: string; file: string | undefined; prune: boolean; noBackup: boolean },
   flags: Flags,
   editor: string,
 ): Promise<number> {
-  const { prune, stack } = input;
+  const { noBackup, prune, stack } = input;
   const { terminal } = context;
   const { file, files, number, text: before } = await context.ops.readStackFile({ stack, file: input.file });
   if (before === undefined) terminal.err(`${visible(`${file} is a new file; the stack has ${files.join(', ')}`)}\n`);
@@ -61,7 +64,7 @@ async function edit(
       return exitCodes.done;
     }
     const run = async function* (consent: Consent) {
-      const written = yield* context.ops.editStack({ stack, basedOn: number, file, text, prune, ...consent });
+      const written = yield* context.ops.editStack({ stack, basedOn: number, file, text, prune, noBackup, ...consent });
       isDeployed = true;
       return written;
     };

@@ -7,7 +7,15 @@ import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
-import { collect, defaultWait, deploymentFlags, timeoutOf, waitFlag, yesFlag } from '#cli/core/command.ts';
+import {
+  collect,
+  defaultWait,
+  deploymentFlags,
+  noBackupFlag,
+  timeoutOf,
+  waitFlag,
+  yesFlag,
+} from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag, withConfirmation } from '#cli/output/host-access.ts';
 import { printResult, printTable, progressContext } from '#cli/output/result.ts';
@@ -90,6 +98,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
       ).conflicts('takeOver'),
     )
     .option('--no-rehearse', 'with --from: stop rehearsing each commit')
+    .addOption(noBackupFlag())
     .option('--prune', 'delete services of the stack that are not in the compose files any more', false)
     .addOption(
       new Option(
@@ -150,6 +159,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
             origin,
             prune,
             keepImages,
+            noBackup: !flags.backup,
             laterRevisions,
             bundle,
             dataOn,
@@ -176,9 +186,10 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
 
 function addPull(stacks: Command): void {
   deploymentFlags(stacks.command('pull <stack> [service...]'))
+    .addOption(noBackupFlag())
     .addOption(allowFlag())
     .run((context, stack, services, flags) => {
-      const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
+      const run = (consent: Consent) => context.ops.pullStack({ stack, services, noBackup: !flags.backup, ...consent });
       return deploy(context, stack, run, deployFlags(flags));
     });
 }

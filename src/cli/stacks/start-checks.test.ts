@@ -7,6 +7,7 @@ import { revisionOf } from '#model/apps/revision.ts';
 import type { KnownDatabase, Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
+import { startDatabaseUpgrade } from '#ops/databases/upgrade.ts';
 import { putAs } from '#ops/testing/context.ts';
 
 const created = '2026-12-01T00:00:00Z';
@@ -51,22 +52,104 @@ async function withData(t: TestContext, image: string, database: Partial<KnownDa
   return { ...shop, putDatabases };
 }
 
-test('another major version of PostgreSQL is refused on its data, and the dump and import are named', async (t) => {
+test('another major version of PostgreSQL is refused on its data, and its upgrade is named', async (t) => {
   const { accepted, refused, service } = await withData(t, 'postgres:14', { version: 14 });
   const text = await refused(
     db('postgres:18'),
     /postgres:18 cannot open the data of PostgreSQL 14 in the volume shop_data on a/,
   );
-  assert.match(text, /exec -T shop-db pg_dump .*exec -T NEW_SERVICE psql/);
+  assert.match(text, /db upgrade shop-db localhost\/postgres:18/);
   await refused(db('postgres:18', { volumes: ['data:/var/lib/postgresql'] }), /cannot open/);
-  await refused(db('postgres:13-alpine'), /cannot open/);
+  await refused(db('postgres:13-alpine'), /cannot open.*exec -T shop-db pg_dump .*exec -T NEW_SERVICE psql/s);
   await refused(db('pgvector:0.8.0-pg17'), /cannot open/);
 
-  // The steps of the refusal.
+  // The steps of a copy by hand.
   const db18 = { image: 'localhost/postgres:18', volumes: ['next:/var/lib/postgresql'] };
   await accepted({ ...db('postgres:14'), db18 });
   await accepted({ db18 }, '--prune');
   assert.equal((await service('db18')).run?.image, db18.image);
+});
+
+/** Requests the upgrade of `shop-db` to version 18. `finish` writes its result as the controller would. */
+async function upgrading(t: TestContext) {
+  const shop = await withData(t, 'postgres:14', { version: 14 });
+  await shop.accepted(db('postgres:14', { environment: { PASSWORD: `\${PASSWORD:-old}` } }));
+  const image = 'localhost/postgres:18';
+  const { request_id: id } = await startDatabaseUpgrade(shop.context, { server: 'shop-db', image });
+  const mount = { source: `shop_data-pg18-${id}`, target: '/var/lib/postgresql' };
+
+  const finish = async (): Promise<void> => {
+    const service = await shop.service('db');
+    await shop.put('service', ['shop-db'], { ...service, run: { ...service.run, image, volumes: [mount] } });
+    const request = { service: 'shop-db', stack: 'shop', request_id: id, upgrade: { image } };
+    await shop.put('database-change', ['shop-db'], { ...request, since: created, outcome: 'done' });
+    await shop.putDatabases({ id: 'db.2', volume: mount.source, path: `${mount.target}/18/docker`, version: 18 });
+  };
+  return { ...shop, finish, id, mount };
+}
+
+test('no deployment changes a server during its upgrade', async (t) => {
+  const { id, mount, refused, service } = await upgrading(t);
+  assert.deepEqual((await service(`db-load-${id}`)).run?.volumes, [mount]);
+  await refused(db('postgres:14.2'), /upgrade to localhost\/postgres:18.*activity cancel/s);
+});
+
+test('after an upgrade, the volume of the file is the new one, and the previous image is refused', async (t) => {
+  const { accepted, finish, mount, refused, service } = await upgrading(t);
+  await finish();
+  await refused(db('postgres:14'), /data of PostgreSQL 18.*give it an image of PostgreSQL 18/s);
+
+  for (const volumes of [[`data:${path}`], ['data:/var/lib/postgresql']]) {
+    await accepted(db('postgres:18', { volumes }));
+    assert.deepEqual((await service('db')).run?.volumes, [mount]);
+  }
+  await accepted(db('postgres:18', { volumes: [`next:${path}`] }));
+  assert.equal((await service('db')).run?.volumes?.[0]?.source, 'shop_next');
+});
+
+test('after an upgrade, a change of a variable keeps the new image and its volume', async (t) => {
+  const { finish, mount, service, stack } = await upgrading(t);
+  await finish();
+  await expect(stack(['env set', 'PASSWORD'], { input: 'new' }), 0);
+  assert.partialDeepStrictEqual((await service('db')).run, { image: 'localhost/postgres:18', volumes: [mount] });
+});
+
+test('a rollback keeps the upgraded server, unless a restore has filled its previous volume', async (t) => {
+  const { accepted, finish, mount, put, service, stack } = await upgrading(t);
+  await finish();
+  await accepted(db('postgres:18'));
+  await expect(stack(['rollout undo', '--to=2']), 0, /shop-db keeps localhost\/postgres:18/);
+  assert.deepEqual((await service('db')).run?.volumes, [mount]);
+
+  const slot = { service: 'shop-db', slot: 0 };
+  const restore = { parts: [{ ...slot, sources: ['shop_data'], target: 'far' }], held_deployment: 4 };
+  const move = { ...slot, move_id: 'a', to: 'a', trigger: 'operator', created_at: created, desired: 'moved', restore };
+  await put('move', ['shop-db', 'a'], move);
+  await expect(stack(['rollout undo', '--to=1']), 0);
+  const { image, volumes } = (await service('db')).run ?? {};
+  assert.deepEqual([image, volumes?.[0]?.source], ['localhost/postgres:14', 'shop_data']);
+});
+
+test('a deleted server finds its upgraded volume again', async (t) => {
+  const { accepted, finish, mount, service } = await upgrading(t);
+  await finish();
+  await accepted({ web: { image: 'localhost/web:1' } }, '--prune');
+  await accepted(db('postgres:18'));
+  assert.deepEqual((await service('db')).run?.volumes, [mount]);
+});
+
+test('an upgrade that would miss the data or change its owner is refused', async (t) => {
+  const { accepted, context, putDatabases } = await withData(t, 'postgres:14', { version: 14 });
+  const upgrade = (tag: string) => startDatabaseUpgrade(context, { server: 'shop-db', image: `localhost/${tag}` });
+  await assert.rejects(upgrade('postgres:14.9'), /both open the same data/);
+  await assert.rejects(upgrade('postgres:13'), /older version/);
+
+  await accepted(db('postgres:14', { user: '1000' }));
+  await assert.rejects(upgrade('postgres:18'), /runs as the user 1000/);
+  await accepted({ ...db('postgres:14'), copy: { image: 'localhost/copy:1', volumes: ['data:/data:ro'] } });
+  await assert.rejects(upgrade('postgres:18'), /shop-copy mounts its volume too/);
+  await putDatabases({ id: 'db.2', volume: volumeAt('shop_db', path), path, version: 14 });
+  await assert.rejects(upgrade('postgres:18'), /has not seen its database in a volume of the compose file/);
 });
 
 test('an image that can open the data, or that does not get it, is deployed', async (t) => {

@@ -182,6 +182,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   pullStack: (input) => run(input.services ? `update the image of ${input.services.join(', ')}` : `update the images of ${input.stack}`, 'pullStack', input, 'a rollout brings the images that the tags name now, also to databases'),
   resumeStack: stackPage,
   rollbackStack: deployments,
+  rollbackWithData: deployments,
   rollbackWithHostAccess: deployments,
   searchApps: catalogs,
   importStackVariables: variables,
@@ -269,7 +270,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   listDatabases: databases,
   startDatabaseRestore: serverPage,
   startDatabaseRotation: serverPage,
-  startDatabaseUpgrade: serverPage,
+  startDatabaseUpgrade: databases,
 
   // Nodes and networks
   addNodes: nodes,

@@ -2103,7 +2103,7 @@ export interface Backup {
   /**
    * The backups, newest first.
    *
-   * @maxItems 300
+   * @maxItems 1000
    *
    * Items: One backup.
    */
@@ -2934,6 +2934,10 @@ export interface BackupSettings {
    */
   verify?: string;
   /**
+   * Whether a backup precedes another image for a service that uses data: in a deployment, and with `update.follow`. Default: true.
+   */
+  before_update?: boolean;
+  /**
    * Whether a PostgreSQL server of `db create` also gets base backups and an archive of its WAL, for `db restore`. Default: true.
    */
   point_in_time?: boolean;
@@ -3632,6 +3636,14 @@ export interface DeploymentStatus {
    */
   uses_data?: DnsLabel[];
   /**
+   * The backup of the stack that was taken before it.
+   */
+  backup_id?: DnsLabel;
+  /**
+   * Why it has continued without that backup.
+   */
+  backup_problem?: string;
+  /**
    * By service, the revision that its rollback has restored, followed by ` stopped` if it has no replica.
    */
   restored?: {
@@ -3858,9 +3870,11 @@ export interface Deployment {
    */
   rehearses?: boolean;
   /**
-   * It gives a service that uses data another image, so the stack is backed up first.
+   * The services that use data, and get another image. The stack is backed up first, unless their settings turn that off.
+   *
+   * @maxItems 10000
    */
-  backs_up?: boolean;
+  backs_up?: DnsLabel[];
   /**
    * The ids of the images that were built for it.
    *

@@ -9,6 +9,9 @@ type DeploymentState = DeploymentStatus['state'];
 /** A deployment with its status, which is absent until a controller has begun it. */
 export type KeptDeployment = Deployment & { status?: DeploymentStatus };
 
+/** How many deployments the history of a stack has, besides those that its backups name. */
+export const keptDeployments = 20;
+
 /** The first format that has Deployment records. */
 export const firstFormatWithDeployments = 4;
 
@@ -108,9 +111,11 @@ export function stateName(status: DeploymentStatus | undefined): string {
 export function describeStatus(status: DeploymentStatus | undefined): string {
   if (!status) return 'waiting for a controller';
 
-  const { failure, rehearsed, state } = status;
-  const text = withMessage(failure ? `${describeState(status)}: ${failure.message}` : describeState(status), status);
-  return state === 'succeeded' && rehearsed !== undefined ? `${text}; ${rehearsed}` : text;
+  const { backup_id: backupId, backup_problem: backupProblem, failure, rehearsed, state } = status;
+  let text = withMessage(failure ? `${describeState(status)}: ${failure.message}` : describeState(status), status);
+  if (state === 'succeeded' && backupId !== undefined) text += `, after the backup ${backupId}`;
+  if (state === 'succeeded' && rehearsed !== undefined) text += `; ${rehearsed}`;
+  return backupProblem === undefined ? text : `${text}; no backup precedes it: ${backupProblem}`;
 }
 
 /** Describes why a deployment has failed, without its state and its duration. */

@@ -41,7 +41,15 @@ export interface ShownApp extends AppSummary {
 export interface AppInput
   extends Pick<
     DeployInput,
-    'confirmed' | 'dataOn' | 'ignoreDataOn' | 'keepImages' | 'laterRevisions' | 'prune' | 'showValues' | 'stack'
+    | 'confirmed'
+    | 'dataOn'
+    | 'ignoreDataOn'
+    | 'keepImages'
+    | 'laterRevisions'
+    | 'noBackup'
+    | 'prune'
+    | 'showValues'
+    | 'stack'
   > {
   /** `[CATALOG/]NAME` of the template to install. Without it, the stack is updated from its template. */
   template?: string | undefined;

@@ -39,6 +39,7 @@ import { archiveFindings, type RestoreWindow, windowsOf } from '#plan/backups/ar
 import { agesOf } from '#plan/backups/findings.ts';
 import { missingFindings } from '#plan/backups/missing-databases.ts';
 import { adviceOn } from '#model/explain/advice.ts';
+import { upgradableServerOf } from '#plan/databases/compose-server.ts';
 import { changeFailure, describeChange, explainChange } from '#plan/databases/change.ts';
 import { type DatabaseRestore, databaseRestoreOf } from '#plan/databases/restore-steps.ts';
 import { newPassword } from './provide.ts';
@@ -272,9 +273,11 @@ export interface ListedServer {
   state: 'ready' | 'degraded' | 'unknown' | 'not ready' | 'stopped' | 'upgrading';
   /**
    * Set if it is an ordinary service, as of a compose file, and not a server of `createDatabaseServer`. The cluster
-   * then knows neither its databases nor their passwords, and the other operations on databases refuse it.
+   * then knows neither its databases nor their passwords, and most operations on databases refuse it.
    */
   unmanaged?: {
+    /** `startDatabaseUpgrade` knows it: it is the PostgreSQL of a stack. */
+    has_upgrades?: true;
     /** The services that depend on it. */
     consumers: string[];
     /** When its newest backup was made. */
@@ -319,7 +322,9 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     ...servers.map(async (server) =>
       describeServer(server, await instancesOf(server.service), facts, context.clock.now()),
     ),
-    ...others.map(async (service) => describeUnmanaged(service, await instancesOf(service), facts)),
+    ...others.map(async (service) =>
+      describeUnmanaged(service, await instancesOf(service), facts, context.clock.now()),
+    ),
   ]);
 }
 
@@ -400,18 +405,28 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
 }
 
 /** Returns what `db list` shows of an ordinary service that is a database server. */
-function describeUnmanaged(service: Service, instances: ServiceInstance[], facts: ServerFacts): ListedServer {
+function describeUnmanaged(
+  service: Service,
+  instances: ServiceInstance[],
+  facts: ServerFacts,
+  nowMs: number,
+): ListedServer {
   const { name, stack } = service;
   const consumers = facts.services.filter((other) => dependenciesOf(other).includes(name));
   const backups = facts.backups.filter((backup) => backup.service === name && backup.stack === stack);
   const { backup_at: backupAt, has_backup_failed: hasFailed } = agesOf(backups);
+  const change = facts.changes.find((candidate) => candidate.service === name);
+  const isUpgrading = change?.upgrade && change.outcome === undefined;
 
   return withoutUndefined<ListedServer>({
     server: name,
     stack,
     image: imageNameOf(service) ?? '',
-    state: stateOfServer(service, instances, undefined, facts),
+    state: isUpgrading ? 'upgrading' : stateOfServer(service, instances, undefined, facts),
+    problem: change && changeFailure(change, nowMs)?.message,
+    change: change && describeChange(change, nowMs),
     unmanaged: {
+      ...(upgradableServerOf(service) && { has_upgrades: true }),
       consumers: consumers.map((consumer) => consumer.name),
       ...(backupAt && { backup_at: backupAt }),
       ...(hasFailed && { has_backup_failed: true }),

@@ -6,9 +6,11 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
-import { type Server, serverOf } from '#plan/databases/records.ts';
+import { readValid } from '#ops/store/change.ts';
+import { lastDatabaseOf, upgradableServerOf, whyNotUpgradable } from '#plan/databases/compose-server.ts';
+import { isOfDatabase, type Server } from '#plan/databases/records.ts';
 import { planDatabaseUpgrade, upgradeOf, type UpgradeRequest } from '#plan/databases/upgrade.ts';
-import { readServer, unknownImage, wholeImage } from './servers.ts';
+import { unknownImage, wholeImage } from './servers.ts';
 import { writeJobs } from './steps.ts';
 import { readLastChange, requestChange } from './change.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -31,8 +33,8 @@ export interface StartedUpgrade {
 }
 
 /**
- * Makes the controller stop a server, dump its data, and load it into a new volume. Throws `invalid_argument`,
- * `conflict` and `GrantNeeded`.
+ * Makes the controller stop a server of `createDatabaseServer` or the PostgreSQL of a compose file, dump its data, and
+ * load it into a new volume. Throws `invalid_argument`, `conflict` and `GrantNeeded`.
  * @role deployer for stacks, changes
  */
 export async function startDatabaseUpgrade(
@@ -40,7 +42,7 @@ export async function startDatabaseUpgrade(
   { server: name, trust, ...input }: DatabaseUpgradeInput,
 ): Promise<StartedUpgrade> {
   const image = wholeImage(input.image);
-  const server = await readServer(context, name);
+  const server = await readUpgradable(context, name);
   const last = await readLastChange(context, name, ({ upgrade }) => upgrade?.image === image);
   if (last.change && last.change.outcome === undefined)
     return { image, request_id: last.change.request_id, under_way: true };
@@ -57,24 +59,55 @@ export async function startDatabaseUpgrade(
   return { image, ...(await requestChange(context, server.service, last, { request_id: id, upgrade: { image } })) };
 }
 
+/** Reads a server that has upgrades. Throws as `readValid`, and `invalid_argument` for another service. */
+async function readUpgradable(context: OpContext, name: string): Promise<Server> {
+  const server = upgradableServerOf((await readValid(context, 'service', [name])).record);
+  if (server) return server;
+  throw new PhotonError('invalid_argument', 'is not a database server of db create, or the PostgreSQL of a stack', {
+    where: `service/${name}`,
+    next: 'A newer MariaDB, MySQL, MongoDB or Redis opens the data itself: change the image in its file, and deploy',
+  });
+}
+
+/** Returns the server of a compose file with the version of its files. Throws if its data cannot be upgraded. */
+async function checkComposeServer(context: OpContext, server: Server): Promise<Server> {
+  const { service } = server;
+  const [volumes, services] = await Promise.all([
+    readRecords(context, 'volume', [service.name]),
+    readRecords(context, 'service'),
+  ]);
+  const obstacle = whyNotUpgradable(service, { volumes, services });
+  if (obstacle !== undefined)
+    throw new PhotonError('invalid_argument', `could not upgrade it: ${obstacle}; nothing was written`, {
+      where: `service/${service.name}`,
+      next: 'Copy its data into a second service instead. See docs/guides/databases.md',
+    });
+
+  const major = lastDatabaseOf(volumes[0])?.version;
+  return major === undefined ? server : { ...server, version: [major] };
+}
+
 /** Checks that a server can be upgraded to an image, and writes the jobs that dump and load its data. */
 async function writeUpgradeJobs(
   context: OpContext,
-  from: Server,
+  server: Server,
   image: string,
   request: UpgradeRequest,
 ): Promise<void> {
+  const from = isOfDatabase(server.service) ? server : await checkComposeServer(context, server);
   const { name, run, stack, stopped } = from.service;
   const refusal = (why: string | Advice): PhotonError =>
     new PhotonError('invalid_argument', `could not upgrade from ${from.image} to ${image}: ${textOf(why)}`, {
       where: `service/${name}`,
     });
-  const to = serverOf({ ...from.service, run: { ...run, image } });
-  if (!to) throw unknownImage(image);
+  const to = upgradableServerOf({ ...from.service, run: { ...run, image } });
+  if (!to || to.version.length === 0) throw unknownImage(image);
   if (to.engine !== from.engine) throw refusal('they are different programs');
   const versionSteps = to.version.map((part, at) => part - (from.version[at] ?? part));
   const isDowngrade = (versionSteps.find((step) => step !== 0) ?? 0) < 0;
   if (isDowngrade) throw refusal('an older version cannot load the data of a newer one');
+  if (!isOfDatabase(from.service) && to.version[0] === from.version[0])
+    throw refusal('both open the same data. Change the image in the compose file, and deploy');
   const obstacle = replicatedVolumeOf(run) && whyNoReplicas(to);
   if (obstacle) throw refusal(obstacle);
   const start = stack === undefined ? editCommand('service', name) : commandFor('startStack', { stack });

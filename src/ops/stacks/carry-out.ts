@@ -463,10 +463,14 @@ async function checkRollback({ context, desired, status }: Work) {
 }
 
 function failedWithoutRollback(
-  { stack }: KeptDeployment,
+  { stack, status }: KeptDeployment,
   decision: { blockedBy: string; isForData?: true },
 ): StatusChange {
-  const advice = advise`deploy a fix. If the previous version can read the data, roll back: ${commandFor('rollbackStack', { stack })}`;
+  const withData =
+    status?.backup_id === undefined
+      ? ''
+      : advise`. Otherwise restore the data too: ${commandFor('rollbackWithData', { stack })}`;
+  const advice = advise`deploy a fix. If the previous version can read the data, roll back: ${commandFor('rollbackStack', { stack })}${withData}`;
   const message = `it is not rolled back, because ${decision.blockedBy}`;
   return { state: 'failed', message, ...(decision.isForData && adviceFields(advice)) };
 }

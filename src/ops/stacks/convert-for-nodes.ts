@@ -32,6 +32,7 @@ import { planLabels } from './traefik.ts';
 import type { Server } from '#plan/databases/records.ts';
 import { refusal } from '#plan/stacks/existing-data.ts';
 import { confine, planServers } from './confine.ts';
+import { withUpgradedData } from './upgraded-data.ts';
 
 /** What the store has before a deployment. */
 export interface StoredFacts extends StackFacts {
@@ -103,6 +104,7 @@ export async function* convertForNodes(
   const facts = { ...found, conversion, labels, placed };
   conversion.services = yield* withTakenContainers(context, request, facts, earlierTakeover);
   conversion.services = yield* withAllowedNames(context, request, facts);
+  conversion.services = yield* withUpgradedData(context, request, facts);
   return facts;
 }
 

@@ -63,9 +63,9 @@ export async function* deployBundle(
 
   yield* sendToNodes(context, request, planned);
 
-  const { laterRevisions, origin = { type: 'files' }, rehearse } = request;
+  const { laterRevisions, noBackup, origin = { type: 'files' }, rehearse } = request;
   const files = await readFiles(context, request, planned);
-  const draft = { state: facts.state, origin, changes, plan, grants, laterRevisions, rehearse, files };
+  const draft = { state: facts.state, origin, changes, plan, grants, laterRevisions, noBackup, rehearse, files };
   const deployed = yield* storeDeployment(context, draft);
 
   yield* [...plan.effects.openHosts, ...plan.effects.leftovers, ...plan.effects.published];

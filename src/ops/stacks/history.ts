@@ -10,8 +10,10 @@ import { describeStatus, durationOf, stateName } from '#model/stacks/deployments
 import { describeOrigin } from '#model/stacks/origin.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import { parse } from '#ops/write/parsers.ts';
-import { originOfFiles } from '#plan/stacks/deployments.ts';
+import { rollbackBackupsOf } from '#plan/backups/rollback-backups.ts';
+import { originOfFiles, targetWithData } from '#plan/stacks/deployments.ts';
 import { readContent, readStackState, readVariables, recordOrEmpty } from './record.ts';
 
 /** A deployment in the history of its stack. */
@@ -55,6 +57,30 @@ export async function stackHistory(context: OpContext, { stack }: { stack: strin
   throw new PhotonError('not_found', `no stack ${stack} was deployed in cluster ${context.clusterId}`, {
     next: advise`To list all stacks: ${commandFor('listStacks')}`,
   });
+}
+
+/** A backup that `restoreStack` can restore together with its deployment, to undo an update. */
+export interface RollbackBackup {
+  /** The number of the deployment that ran. */
+  deployment: number;
+  backup_id: string;
+  /** The time of its oldest part. A rollback sets aside the writes since. */
+  at: string;
+  /** It undoes the last change. */
+  is_default: boolean;
+}
+
+/** Lists the backups that were taken before the updates of a stack, newest first. @role viewer for stacks */
+export async function listRollbackBackups(context: OpContext, { stack }: { stack: string }): Promise<RollbackBackup[]> {
+  const { history } = await readStackState(context, stack);
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const target = targetWithData(history);
+  return [...rollbackBackupsOf(tables, stack)].map(([deployment, { at, record }]) => ({
+    deployment,
+    backup_id: record.backup_id,
+    at,
+    is_default: deployment === target,
+  }));
 }
 
 /** The input of `compareDeployments`. */

@@ -35,6 +35,7 @@ import { recordsIn } from '#plan/core/entries.ts';
 import { isRolledOut, hasOutcome } from '#model/stacks/deployments.ts';
 import { planWithSameFiles } from '#plan/stacks/deployment-plan.ts';
 import { refuseOldFormat, storeDeployment } from './store.ts';
+import type { DeployInput } from './stored-input.ts';
 
 /**
  * Updates services to the images that their tags name now, also databases and services with a grant. A changed job runs
@@ -44,7 +45,7 @@ import { refuseOldFormat, storeDeployment } from './store.ts';
  */
 export async function* pullStack(
   context: SecretsContext,
-  { services = [], stack, ...consent }: StackPart & Consent,
+  { noBackup, services = [], stack, ...consent }: StackPart & Consent & Pick<DeployInput, 'noBackup'>,
 ): AsyncGenerator<StackEvent, Written[]> {
   const state = await readSettledState(context, stack);
   const selected = yield* selectServices(context, { stack, services });
@@ -53,7 +54,14 @@ export async function* pullStack(
 
   const tagged = selected.filter((service) => registryTagOf(service) !== undefined);
   const entries = await Promise.all(tagged.map(({ name }) => readValid(context, 'service', [name])));
-  return yield* deployServices(context, { state, entries, policy: 'always', origin: { type: 'pull' }, consent });
+  return yield* deployServices(context, {
+    state,
+    entries,
+    policy: 'always',
+    origin: { type: 'pull' },
+    consent,
+    noBackup,
+  });
 }
 
 /**
@@ -144,12 +152,13 @@ interface ServicesDeployment {
   policy: PullPolicy;
   origin: DeploymentOrigin;
   consent: Consent;
+  noBackup?: boolean | undefined;
 }
 
 /** Stores a deployment that has these records, and the other services of the stack as they run. */
 async function* deployServices(
   context: SecretsContext,
-  { consent, entries, origin, policy, state }: ServicesDeployment,
+  { consent, entries, noBackup, origin, policy, state }: ServicesDeployment,
 ): AsyncGenerator<StackEvent, Written[]> {
   const { stack } = state.record;
   const present = recordsIn((yield* readStack(context, stack)).services);
@@ -169,5 +178,5 @@ async function* deployServices(
 
   const plan = planWithSameFiles(state, present, changes);
   const { laterRevisions } = consent;
-  return yield* storeDeployment(context, { state, origin, changes, plan, grants, laterRevisions });
+  return yield* storeDeployment(context, { state, origin, changes, plan, grants, laterRevisions, noBackup });
 }

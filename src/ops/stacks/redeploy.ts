@@ -122,7 +122,9 @@ export async function* editStack(
     file: name,
     text,
     ...input
-  }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Consent & DryRun,
+  }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Pick<DeployInput, 'noBackup'> &
+    Consent &
+    DryRun,
 ): Redeployed {
   const state = await readStackState(context, input.stack);
   refuseOtherBase(state, input.basedOn);
@@ -165,7 +167,9 @@ export const subjectOf = (names: readonly string[]): string => names.join(', ').
  */
 export async function* setStackVariables(
   context: RedeployContext,
-  input: { stack: string; setVariables: Record<string, string | null> } & Consent & DryRun,
+  input: { stack: string; setVariables: Record<string, string | null> } & Pick<DeployInput, 'noBackup'> &
+    Consent &
+    DryRun,
 ): Redeployed {
   const { setVariables, stack } = input;
   const state = await readStackState(context, stack);
@@ -258,7 +262,7 @@ export async function storeVariables(
 }
 
 /** The input of `rollbackStack`. */
-export interface RollbackInput extends Consent, DryRun, Pick<DeployInput, 'stack' | 'prune' | 'basedOn'> {
+export interface RollbackInput extends Consent, DryRun, Pick<DeployInput, 'stack' | 'prune' | 'basedOn' | 'noBackup'> {
   /** The number of a kept deployment. Default: the last one that has succeeded before the last change of a service. */
   to?: number | undefined;
   /**

@@ -79,7 +79,7 @@ export async function* restoreStack(context: RestoreContext, input: StackRestore
     const switched = yield* waitRows(context, moveRows(context, names, 'switched'), forEverMs);
     if (switched.outcome !== 'done') return switched;
 
-    const rollback = rollbackStack(context, { ...consent, to: rollsBackTo });
+    const rollback = rollbackStack(context, { ...consent, to: rollsBackTo, noBackup: true });
     const deployed = await follow(rollback, () => undefined);
     if (!deployed.some(({ kind }) => kind === 'deployment')) await releaseDeployment(context, moves);
     const rolledBack = yield* waitDeployed(context, { deployed, timeoutMs: forEverMs });

@@ -1,11 +1,13 @@
 // Refuses a deployment that would stop a service for a revision that cannot start.
 // Guarantees: writes nothing. Each refusal is an `invalid_argument`.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
-import { listKind, readRecords } from '#ops/store/read.ts';
+import { listKind, readRecord, readRecords } from '#ops/store/read.ts';
 import type { Change } from '#ops/write/change.ts';
 import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
+import { explainChange } from '#plan/databases/change.ts';
 import { dataVersionRefusal } from '#plan/stacks/data-versions.ts';
 import { fixedPortsOf, type PortFacts, portRefusal } from '#plan/stacks/port-conflicts.ts';
 import { runsDatabase } from '#plan/volumes/database-detection.ts';
@@ -29,9 +31,12 @@ export async function refuseUnstartable(
       service: record as Service,
       stored: isValid ? (base as Service) : undefined,
     }));
-  for (const service of facts.conversion.services)
-    if (changed.some((change) => change.service.name === service.name))
-      await refuseDataVersion(context, service, facts);
+  for (const converted of facts.conversion.services) {
+    const change = changed.find(({ service }) => service.name === converted.name);
+    if (!change || !runsDatabase(converted.run ?? {})) continue;
+    await refuseDuringUpgrade(context, converted);
+    await refuseDataVersion(context, converted, change, facts);
+  }
 
   if (changed.every(({ service }) => fixedPortsOf(service).length === 0)) return;
   const portFacts = await readPortFacts(context, changed, deleted, facts);
@@ -39,7 +44,7 @@ export async function refuseUnstartable(
     refuse(service, await compute(context, () => portRefusal(service, stored, portFacts)));
 }
 
-function refuse({ name }: Service, refusal: { message: string; next: string } | undefined): void {
+function refuse({ name }: Service, refusal: { message: string; next: string | Advice } | undefined): void {
   if (!refusal) return;
   throw new PhotonError('invalid_argument', `${refusal.message}; nothing was written`, {
     where: `service/${name}`,
@@ -47,14 +52,25 @@ function refuse({ name }: Service, refusal: { message: string; next: string } | 
   });
 }
 
+/** Throws while `db upgrade` works on a server, whose record must wait for the load. */
+async function refuseDuringUpgrade(context: OpContext, service: Service): Promise<void> {
+  const change = await readRecord(context, 'database-change', [service.name]);
+  if (!change || change.outcome !== undefined) return;
+  const cancel = commandFor('cancelActivity', { kind: 'database-change', name: service.name });
+  refuse(service, { message: explainChange(change).message, next: advise`Wait for its end, or cancel it: ${cancel}` });
+}
+
 /** Throws if a database's image does not suit the version of its existing data. */
 async function refuseDataVersion(
   context: OpContext,
-  service: Service,
+  converted: Service,
+  { service: written, stored }: Changed,
   { conversion, volumeFacts }: ConvertedFacts,
 ): Promise<void> {
-  if (!runsDatabase(service.run ?? {})) return;
+  // An edit keeps the image of an upgrade, which the files may still lack.
+  const service = { ...converted, run: { ...converted.run, image: written.run?.image ?? '' } };
   const facts = {
+    stored,
     volumes: volumeFacts.volumes.filter((volume) => volume.service === service.name),
     revisions: await readRecords(context, 'revision', [service.name]),
     instances: await readRecords(context, 'instance', [service.name]),

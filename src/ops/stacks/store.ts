@@ -115,7 +115,13 @@ async function readRecordFacts(
     created_by: context.operator,
     roles: rolesOf(context),
   };
-  return { ...stored, author, runs, revisions, secrets };
+  return { ...stored, author, runs, revisions, secrets, withData: await readServicesWithData(context) };
+}
+
+/** Returns the names of the services that have data on a node; undefined if the cluster has no target for backups. */
+async function readServicesWithData(context: OpContext): Promise<Set<string> | undefined> {
+  if ((await listKind(context, 'backup-target')).length === 0) return undefined;
+  return new Set((await readRecords(context, 'volume')).map(({ service }) => service));
 }
 
 /** Returns the least roles with which the controller can do what this user may. */

@@ -56,6 +56,8 @@ export interface DeployInput extends Consent, DataChoice, Pick<DryRun, 'showValu
   prune?: boolean;
   /** Each service keeps the image that it has for its tag, whatever its `pull_policy` is. */
   keepImages?: boolean;
+  /** No backup precedes it, even if a service with data gets another image. */
+  noBackup?: boolean | undefined;
   /**
    * Replaces the containers that Docker Compose has for the files. They start again unless the stack is ready after
    * `timeoutMs`.

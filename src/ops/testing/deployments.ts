@@ -39,7 +39,7 @@ export async function carryOutDeployments(
     const change = given ?? assumed ?? (await takeStep(step, { context: author, history, guards: [] }));
     const status = statusAfter(
       deployment,
-      change.state === 'preparing' ? { ...change, state: 'rolling_out' } : change,
+      change.state === 'preparing' || change.state === 'backing_up' ? { ...change, state: 'rolling_out' } : change,
       context.clock.now(),
     );
     const key = keyOf(context.clusterId, 'deployment-status', stack, String(deployment.number));

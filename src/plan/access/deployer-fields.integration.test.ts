@@ -59,7 +59,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
       routes.forward_auth.service routes.forward_auth.port routes.forward_auth.path routes.forward_auth.copy_headers
       routes.basic_auth routes.max_body_bytes routes.compress routes.sticky routes.unavailable_page
-      backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.point_in_time backup.stop backup.pause backup.include backup.exclude
+      backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.point_in_time backup.before_update backup.stop backup.pause backup.include backup.exclude
       backup.keep.last backup.keep.hourly backup.keep.daily backup.keep.weekly backup.keep.monthly
       update.follow.schedule update.follow.time_zone returned_to.revision returned_to.after_number
       update.canary promoted.revision promoted.after_number stopped`,
@@ -101,7 +101,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       clone.of clone.backup clone.awaits_data clone.problem clone.by_operator clone.replaced_hosts clone.allows_internet
       clone.is_disposable clone.pull_request clone.created_for`,
     harmless: `cancelled by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
-      backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.stop backup.pause backup.dump
+      backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.before_update backup.stop backup.pause backup.dump
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at
       deployments.created_by deployments.origin.rolled_back deployments.origin.type deployments.origin.machine deployments.origin.directory
       deployments.origin.commit deployments.origin.subject deployments.origin.template deployments.origin.to deployments.state

@@ -1,21 +1,27 @@
-// Backs up the data of a service before `update.follow` replaces its image.
+// Backs up the data of a service before `update.follow` replaces its image: with all of its stack, if it has one.
 import { commandLine } from '#model/core/advice.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Service } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { BackUpBeforeUpdate } from '#plan/apps/replicas/managed-service.ts';
+import { type ClusterTables, currentDeploymentStatus } from '#plan/core/cluster/snapshot.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import { requestBackup } from './requests.ts';
-import { coverageOf } from './settings.ts';
+import { backupSettingsOf, coverageOf, isBackedUp } from './settings.ts';
 import { dataOf } from './slot-data.ts';
+import { hasStackBackups, partsOf, requestStackBackup, whyIncomplete } from './stack-backups.ts';
+
+type Progress = 'waits' | { at: string } | { problem: string };
 
 /**
- * Requests the backup that precedes an image update, and returns its progress: `waits`, its end time `at`, a problem
- * with advice, or `{}` if there is no data to back up. Data that is neither included in backups nor excluded is a
- * problem.
+ * Requests the backup that precedes an image update, and returns its progress: `waits`, a problem with advice, or its
+ * result. Data that is neither included in backups nor excluded is a problem.
  */
 export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revision, digest) => {
   const { tables } = context.snapshot;
-  const { name } = service;
   const data = dataOf(service, tables).filter((source) => coverageOf(source, service, tables) !== 'excluded');
-  if (data.length === 0) return {};
+  const hasData = data.length > 0;
+  if (!backupSettingsOf(service, tables).precedesUpdates) return { hasData };
 
   const description = `the backup before the update to ${digest}`;
   const undecided = data.find((source) => coverageOf(source, service, tables) === 'undecided');
@@ -25,13 +31,44 @@ export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revisio
       advice: adviceOn('bind_mount_no_backup', {}, { source: undecided }).text,
     };
 
+  const stack = stackToBackUp(tables, service, hasData);
+  if (stack === undefined && !hasData) return { hasData };
+
+  const progress =
+    stack === undefined
+      ? backUpSlots(context, service.name, revision, digest)
+      : backUpStack(context, stack, `${service.name}/${revision}`);
+  if (progress === 'waits') return progress;
+  if ('at' in progress) return { hasData, at: progress.at };
+  return {
+    problem: `${description} failed: ${progress.problem}`,
+    advice: `fix that, and test it: ${commandLine('runBackup', { slots: stack ?? service.name })}`,
+  };
+};
+
+/** Returns the stack of a service if its backup has the service's data, or a database that the service may use. */
+function stackToBackUp(tables: ClusterTables, { name, stack }: Service, hasData: boolean): string | undefined {
+  if (stack === undefined || !hasStackBackups(tables)) return undefined;
+
+  const parts = partsOf(tables, stack);
+  if (hasData) return parts.some(({ service }) => service === name) ? stack : undefined;
+  const isConsumer = currentDeploymentStatus(tables, stack)?.uses_data?.includes(name);
+  return isConsumer && parts.some(({ service }) => isBackedUp(tables, service)) ? stack : undefined;
+}
+
+function backUpStack(context: PlanContext, stack: string, update: string): Progress {
+  const id = `update-${sha256Hex(update).slice(0, 8)}`;
+  const backup = requestStackBackup(context, { stack, backup_id: id, trigger: 'update' });
+  const at = backup?.record.ended_at;
+  if (!backup || at === undefined) return 'waits';
+  return backup.isComplete ? { at } : { problem: whyIncomplete(backup) };
+}
+
+function backUpSlots(context: PlanContext, name: string, revision: string, digest: string): Progress {
   const { ended_at: at, results = [] } =
     requestBackup(context, name, `update-${revision}`, `its tag names ${digest}`) ?? {};
   if (at === undefined) return 'waits';
+
   const failed = results.find(({ snapshot }) => snapshot === undefined);
-  if (results.length > 0 && !failed) return { at };
-  return {
-    problem: `${description} failed: ${failed?.problem}`,
-    advice: `fix that, and test it: ${commandLine('runBackup', { slots: name })}`,
-  };
-};
+  return results.length > 0 && !failed ? { at } : { problem: failed?.problem ?? 'it has saved nothing' };
+}

@@ -20,7 +20,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { holdsDatabase, isDatabaseServer, runsDatabase } from '#plan/volumes/database-detection.ts';
 import { holdOfBackup, holdOn } from '#plan/volumes/holds.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
-import { requestPatienceMs } from './schedule.ts';
+import { deploymentPatienceMs, obstacleOfPart, requestPatienceMs } from './schedule.ts';
 import { backupSettingsOf } from './settings.ts';
 import { dataOf } from './slot-data.ts';
 import { runOf, stateOfPart, wholeBackupOf } from './stack-backups.ts';
@@ -192,6 +192,9 @@ function failureOf({ context, entry: { record }, orders }: Pausing): string | un
     const state = stateOfPart(tables, record, part);
     if (state === 'waits' && hasTimedOut(context, record, requestPatienceMs))
       return `the backup of ${slotName(part)} did not start in time`;
+    const isOverdue = record.trigger === 'deployment' && hasTimedOut(context, record, deploymentPatienceMs);
+    const obstacle = state === 'waits' && isOverdue ? obstacleOfPart(context, record, part) : undefined;
+    if (obstacle) return `${slotName(part)}: ${obstacle.problem}`;
     if (state === 'waits') continue;
     if (state !== 'runs') return `the backup of ${slotName(part)} has ended before the pause`;
 

@@ -42,6 +42,9 @@ type Task = BackupRequest['task'];
 /** How long a request waits for an instance to be ready, or for a move to end. */
 export const requestPatienceMs = 600_000;
 
+/** How long the backup before a deployment waits for an instance to be ready. The deployment may be its fix. */
+export const deploymentPatienceMs = 15_000;
+
 /** The pause before a damaged backup is replaced, so that a target that damages each one causes no endless series. */
 const afterDamageMs = 600_000;
 
@@ -389,9 +392,12 @@ interface Start extends Approach {
 
 /** Returns what the part of a stack's run needs to start now, or the obstacle. A run stops no server of another stack. */
 function startOfPart(context: PlanContext, subject: Subject, record: Backup, run: StackBackup): Start | Obstacle {
-  const stops = subject.settings.stops && subject.service.stack === run.stack;
-  const settings = { ...subject.settings, stops };
-  return startOf(context, { ...subject, settings }, record, { task: 'backup', snapshot: undefined });
+  const isOwn = subject.service.stack === run.stack;
+  const settings = { ...subject.settings, stops: subject.settings.stops && isOwn };
+  const waitedMs = context.snapshot.nowMs - (timeoutStartMs(context, run.started_at) ?? 0);
+  const awaitsPause = run.phase !== undefined && run.phase !== 'resuming';
+  const isBroken = isOwn && run.trigger === 'deployment' && waitedMs >= deploymentPatienceMs && !awaitsPause;
+  return startOf(context, { ...subject, settings, isBroken }, record, { task: 'backup', snapshot: undefined });
 }
 
 /** Returns why a waiting part of a stack's run cannot start; undefined if it starts now, or after its slot's other work. */

@@ -4,7 +4,7 @@ import { dataVolumes, isMachineFile, slotSuffix } from '#model/volumes/mounts.ts
 import { marker } from '#model/databases/marker.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { BackupSettings, BackupTarget, ClusterMeta, Service, Stack } from '#model/core/generated.ts';
-import type { Schedule } from '#plan/core/cluster/snapshot.ts';
+import type { ClusterTables, Schedule } from '#plan/core/cluster/snapshot.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { withFrequentDefaults } from './frequent.ts';
@@ -32,6 +32,7 @@ export interface EffectiveBackup {
   stops: boolean;
   /** Its whole stack is paused for the last pass. */
   pauses: boolean;
+  precedesUpdates: boolean;
   /** Counts only for a PostgreSQL server of `db create`. */
   archives: boolean;
 }
@@ -65,6 +66,7 @@ export function backupSettingsOf(
   };
   const { keep, verify } = withFrequentDefaults(merged);
   const {
+    before_update: precedesUpdates = true,
     enabled = true,
     dump = [],
     pause = false,
@@ -89,8 +91,15 @@ export function backupSettingsOf(
     keep,
     stops: stop && dump.length === 0,
     pauses: pause,
+    precedesUpdates,
     archives,
   };
+}
+
+/** Checks whether the service of this name gets backups without a request: it has not opted out, and has a target. */
+export function isBackedUp(tables: SettingsTables & Pick<ClusterTables, 'services'>, name: string): boolean {
+  const service = tables.services.get(name)?.record;
+  return service !== undefined && backupSettingsOf(service, tables).schedule !== undefined;
 }
 
 /** Returns the tables that these records of a cluster give. */

@@ -24,6 +24,8 @@ export interface Subject {
   service: Service;
   volume: Volume;
   settings: EffectiveBackup;
+  /** Its backup no longer waits for an instance that is ready. */
+  isBroken?: boolean;
 }
 
 export interface Obstacle {
@@ -153,7 +155,12 @@ export function approachOf(
   if (task === 'backup' && isHeldForDatabase(instance)) return { problem: 'it may have started on a new database' };
   const { state = 'starting' } = instance ?? {};
   const isUsable = needsApp ? state === 'ready' : state !== 'starting';
-  if (task === 'backup' && (!isUsable || assignment.desired !== 'running'))
+  if (!isUsable && subject.isBroken && needsApp) {
+    // Neither a dump nor a hook can rely on the app, so it stops for a consistent copy.
+    const { backup: _commands, ...withoutCommands } = assignment;
+    return { app: orderAppOf(withoutCommands), content: 'files', stops: true, revision: assignment.revision };
+  }
+  if (task === 'backup' && (!(isUsable || subject.isBroken) || assignment.desired !== 'running'))
     return { problem: 'its instance is not ready', isPassing: true };
 
   return {
@@ -171,14 +178,14 @@ export function approachOf(
  */
 export function withoutInstance(
   context: PlanContext,
-  { service, settings, volume }: Subject,
+  { isBroken, service, settings, volume }: Subject,
   task: 'backup' | 'verify',
 ): Approach | Obstacle {
   const { revisions, statuses } = context.snapshot.tables;
   const { name, stack } = service;
   const slot = Number(volume.slot);
   const current = revisions.get(name)?.get(statuses.get(name)?.record.revision ?? '')?.record;
-  const shouldRun = !service.stopped && !isGlobal(service) && slot < replicasOf(service);
+  const shouldRun = !isBroken && !service.stopped && !isGlobal(service) && slot < replicasOf(service);
   if (!current || (shouldRun && task === 'backup')) return { problem: 'it has no instance yet', isPassing: true };
 
   const { revision, spec } = current;

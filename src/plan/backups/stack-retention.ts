@@ -9,15 +9,16 @@ import { trustedNowMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { hasEnded } from '#plan/volumes/move-record.ts';
 import { keptByTime, minRetentionDaysOf } from './retention.ts';
+import { backupsOfOpenUpdates, rollbackBackupsOf } from './rollback-backups.ts';
 import { backupSettingsOf } from './settings.ts';
 import { runEntriesOf, runOf, stackBackupsOf, type WholeBackup } from './stack-backups.ts';
 
-/** How many backups from before a deployment stay in any case, and how many records of incomplete ones. */
-const kept = { beforeDeployments: 5, incomplete: 10 };
+/** How many records of incomplete backups stay. */
+const keptIncomplete = 10;
 
 /**
- * Returns the backups of a stack whose parts must stay, as `STACK/ID`: those that its `keep` counts, those before its
- * last updates, and those that run, or that a restore or a clone awaits. Backups after `trustedMs` may be from a wrong
+ * Returns the backups of a stack whose parts must stay, as `STACK/ID`: those that its `keep` counts, those that can
+ * undo an update, and those that run, or that a restore or a clone awaits. Backups after `trustedMs` may be from a wrong
  * clock: they stay, and displace no other.
  */
 export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number): Set<string> {
@@ -39,7 +40,7 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
     ...namesOf(all.filter(({ record }) => record.ended_at === undefined)),
     ...namesOf(complete.filter((backup, index) => index === 0 || !trusted.includes(backup))),
     ...namesOf(trusted.filter((_, index) => counted.has(index))),
-    ...namesOf(complete.filter(({ record }) => record.before !== undefined).slice(0, kept.beforeDeployments)),
+    ...namesOf([...rollbackBackupsOf(tables, stack).values(), ...backupsOfOpenUpdates(tables, complete)]),
     ...namesOf(complete.filter(isVerified).slice(0, 1)),
     ...restored,
   ]);
@@ -52,6 +53,6 @@ export function droppedRuns({ snapshot }: PlanContext, stack: string): Entry<Sta
   const { tables } = snapshot;
   const staying = keptRuns(tables, stack, trustedNowMs(snapshot));
   const failed = stackBackupsOf(tables, stack).filter(({ isComplete, record }) => !isComplete && record.ended_at);
-  for (const { record } of failed.slice(0, kept.incomplete)) staying.add(runOf(record));
+  for (const { record } of failed.slice(0, keptIncomplete)) staying.add(runOf(record));
   return runEntriesOf(tables, stack).filter(({ record }) => !staying.has(runOf(record)));
 }

@@ -70,16 +70,15 @@ test('while one part keeps failing, the last complete backup stays whole, and re
   assert.equal(cluster.newest().record, newest);
 });
 
-test('the retention drops whole runs, and keeps the one before a deployment', () => {
+test('the retention drops whole runs', () => {
   const cluster = new StackCluster();
-  cluster.backUp({ trigger: 'deployment', before: 2 });
   for (let hour = 0; hour < 6; hour++) cluster.wait(hourS);
 
   assert.deepEqual(
     cluster.backups().map(({ isComplete, record }) => isComplete && record.trigger),
-    ['schedule', 'schedule', 'schedule', 'deployment'],
+    ['schedule', 'schedule', 'schedule'],
   );
-  assert.equal(cluster.snapshotsOf('shop-db').length, 4);
+  assert.equal(cluster.snapshotsOf('shop-db').length, 3);
 });
 
 test('a part on a lost node fails its run, and the other parts keep their schedule', () => {

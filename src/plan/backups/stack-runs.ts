@@ -66,7 +66,7 @@ function sharesServer({ actions, snapshot: { tables } }: PlanContext, parts: rea
   if (servers.length === 0) return false;
 
   const written = actions.flatMap(({ writes }) =>
-    writes.flatMap(({ record }) => (record && 'backup_id' in record ? record : [])),
+    writes.flatMap(({ record }) => (record && 'backup_id' in record && 'trigger' in record ? record : [])),
   );
   const open = [...entriesOf(tables.stackBackups).map(({ record }) => record), ...written].filter(
     ({ ended_at: at }) => !at,

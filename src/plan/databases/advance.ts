@@ -11,6 +11,7 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { ending, explainChange, type Step } from './change.ts';
+import { upgradableServerOf } from './compose-server.ts';
 import { serverOf } from './records.ts';
 import { nextOfRestore } from './restore-steps.ts';
 import { nextOfRotation } from './rotation-steps.ts';
@@ -60,7 +61,7 @@ function nextStep(context: PlanContext, change: DatabaseChange): Step {
   const { invalid, snapshot } = context;
   const { restore, rotation, service: name, stack, upgrade } = change;
   const entry = snapshot.tables.services.get(name);
-  const server = serverOf(entry?.record);
+  const server = upgrade ? upgradableServerOf(entry?.record) : serverOf(entry?.record);
   if (!entry || !server || entry.record.stack !== stack)
     return ending(change, `${name} is no longer a database server of the same stack`);
 

@@ -45,6 +45,12 @@ const postgres: Engine = {
   dumps: 'postgres',
 };
 
+/** PostgreSQL as a compose file runs it, with a user and a database of its own choice. */
+export const composePostgres: Engine = {
+  ...postgres,
+  start: embed(import.meta, './scripts/postgres-start-compose.sh'),
+};
+
 const mariadb: Engine = {
   port: 3306,
   scheme: 'mysql',

@@ -16,7 +16,8 @@ import { isSlow, mayAnswer } from '#plan/core/observed-instance.ts';
 import { acceptingNextDatabase, acceptsNextDatabase } from '#plan/volumes/database-ids.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
-import { type Server, serverOf } from './records.ts';
+import { upgradableServerOf } from './compose-server.ts';
+import type { Server } from './records.ts';
 import { isUpgradeJobName, marker } from '#model/databases/marker.ts';
 import { afterUpgrade, planDatabaseUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -124,7 +125,7 @@ function plannedOf(
   { snapshot: { tables } }: PlanContext,
   { change, server, upgrade: { image } }: Upgrading,
 ): Upgrade | undefined {
-  const to = serverOf({ ...server.service, run: { ...server.service.run, image } });
+  const to = upgradableServerOf({ ...server.service, run: { ...server.service.run, image } });
   const node = tables.volumes.get(change.service)?.get('0')?.record.node_id;
   const planned =
     to && node !== undefined ? planDatabaseUpgrade(server, to, { id: change.request_id, node }) : undefined;

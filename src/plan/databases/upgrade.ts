@@ -2,10 +2,13 @@
 // waits for it. Pure.
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
 import { embed } from '#model/core/embed.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
+import { secretPathOf } from '#model/secrets/secrets.ts';
 import { withVariables } from '#model/core/shell-word.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { initDirectory, type LoadRights, scriptFor } from '#plan/backups/dumps.ts';
-import { dataVolumeOf, type Server, volumeNameOf } from './records.ts';
+import { composeDataVolumeOf, upgradedMountOf } from './compose-server.ts';
+import { dataVolumeOf, isOfDatabase, type Server, volumeNameOf } from './records.ts';
 import { marker } from '#model/databases/marker.ts';
 import { replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 
@@ -31,6 +34,23 @@ export interface UpgradeRequest extends Pick<LoadRights, 'trusted'> {
   id: string;
 }
 
+/** Returns the mount that has the data of a server, and that of the new volume; undefined if it has no such mount. */
+function mountsOf(from: Server, to: Server, id: string) {
+  const { engine, service } = from;
+  if (!isOfDatabase(service)) {
+    const previous = composeDataVolumeOf(service);
+    return previous && { previous, next: upgradedMountOf(to, previous, id) };
+  }
+
+  const previous = dataVolumeOf(from);
+  const source = volumeNameOf(service, `data-${to.version.join('.')}-${id}`);
+  return previous && { previous, next: { ...previous, source, target: engine.dataPath(to.version[0] ?? 0) } };
+}
+
+/** The dump has what such a script has created. */
+const isInitScript = (path: string | undefined): boolean =>
+  path !== undefined && isWithin(normalizePath(path), initDirectory);
+
 /**
  * Builds the records of a database upgrade: a job that dumps the old version into a new volume, a job that loads the
  * dump with the new version, and the server, which waits for that job and then starts on the new volume. All run on
@@ -42,14 +62,15 @@ export function planDatabaseUpgrade(
   { id, node, trusted }: UpgradeRequest & { node: string },
 ): Upgrade | undefined {
   const { engine, service } = from;
-  const previous = dataVolumeOf(from);
-  if (!previous) return undefined;
+  const mounts = mountsOf(from, to, id);
+  if (!mounts) return undefined;
 
-  const target = engine.dataPath(to.version[0] ?? 0);
-  const next = { ...previous, source: volumeNameOf(service, `data-${to.version.join('.')}-${id}`), target };
+  const { next, previous } = mounts;
   // No record binds the new volume to its node until the server has started on it.
   const nodeConstraint = `node.id==${node}`;
-  const { by_deployer: isByDeployer, env, files, secrets, shm_bytes: shm } = service.run ?? {};
+  const { by_deployer: isByDeployer, env, pinned_image: pin, shm_bytes: shm } = service.run ?? {};
+  const files = service.run?.files?.filter(({ path }) => !isInitScript(path));
+  const secrets = service.run?.secrets?.filter((use) => !isInitScript(secretPathOf(use)));
   const jobOf = (step: string, script: string, run: Run): Service => ({
     name: `${service.name}-${step}-${id}`,
     kind: 'job',
@@ -80,10 +101,15 @@ export function planDatabaseUpgrade(
     is_replicated: previous.replicated,
     dump_script: kind && scriptFor(kind, 'dump', '/upgrade/dump'),
   });
-  const dump = jobOf('dump', dumpScript, { image: from.image, volumes: [previous, { ...next, target: '/upgrade' }] });
+  const dump = jobOf('dump', dumpScript, {
+    image: from.image,
+    // A tag such as `latest` may name the new version by now.
+    ...(pin !== undefined && { pinned_image: pin }),
+    volumes: [previous, { ...next, target: '/upgrade' }],
+  });
   const loadScript = withVariables(loadJob, {
     ...commandsOf(to),
-    data: target,
+    data: next.target,
     load_script: kind && scriptFor(kind, 'load', '/tmp/dump', { trusted }),
   });
   const load = jobOf('load', loadScript, {

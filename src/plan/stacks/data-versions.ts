@@ -1,17 +1,19 @@
 // Decides whether the image of a database server can open the data that its service has. Pure.
 // Guarantees: refuses only if the version of the data and that of the image are both known.
-import { commandLine } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { dependenciesOf } from '#model/apps/defaults.ts';
 import type { KnownDatabase, Run, Service, ServiceInstance, ServiceRevision, Volume } from '#model/core/generated.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { dataVolumes, runOfSlot } from '#model/volumes/mounts.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
+import { upgradableServerOf, upgradedMajorOf, whyNotUpgradable } from '#plan/databases/compose-server.ts';
 import { referenceOf, repositoryOf } from '#plan/images/reference.ts';
 import { kindOfImage, parseServerImage, runsDatabase } from '#plan/volumes/database-detection.ts';
 import { anyDatabase } from '#plan/volumes/database-ids.ts';
 
 /** The records of one service. */
 export interface DataFacts {
+  stored: Service | undefined;
   volumes: readonly Volume[];
   revisions: readonly ServiceRevision[];
   instances: readonly ServiceInstance[];
@@ -117,8 +119,25 @@ function adviseOnDump(service: string, image: string, data: Release, server: Rel
     `Keep ${describe(data)} for this service, and add a second one with ${image} and a new volume.`,
     `Dump the data: ${dump} >dump.`,
     `Import it: ${load} <dump.`,
-    'Then point your app at the new service. See docs/guides/database-upgrade.md',
+    'Then point your app at the new service. See docs/guides/databases.md',
   ].join(' ');
+}
+
+/** Returns how to get a service's data to a newer PostgreSQL with `db upgrade`; undefined if that cannot do it. */
+function adviseOnUpgrade(
+  service: Service,
+  stack: readonly Service[],
+  { stored, volumes }: DataFacts,
+): Advice | undefined {
+  const { name, run: { image = '' } = {} } = service;
+  const isKnown = stored && upgradableServerOf(stored) && upgradableServerOf(service)?.version.length;
+  if (!isKnown || whyNotUpgradable(stored, { volumes, services: stack }) !== undefined) return undefined;
+  return advise`Upgrade the data, and then deploy again: ${commandFor('startDatabaseUpgrade', { server: name, image })}`;
+}
+
+/** Returns the advice for files that still name the version from before an upgrade. */
+function adviseOnUpgraded(service: string, data: Release): Advice {
+  return advise`Its data was upgraded, so give it an image of ${describe(data)} in the compose file. To return to the data from before the upgrade: ${commandFor('undoRollout', { service })}`;
 }
 
 /**
@@ -129,7 +148,7 @@ export function dataVersionRefusal(
   service: Service,
   stack: readonly Service[],
   facts: DataFacts,
-): { message: string; next: string } | undefined {
+): { message: string; next: string | Advice } | undefined {
   const { name, run = {} } = service;
   const { image = '' } = run;
   const server = runsDatabase(run) ? releaseOf(image) : undefined;
@@ -148,10 +167,13 @@ export function dataVersionRefusal(
     for (const { data, database, lastRun } of found.toReversed()) {
       if (!data || usableVolumes.includes(database.volume)) continue;
       if (!opens(run, Number(record.slot), database, lastRun) || isConvertedFirst(service, database, stack)) continue;
-      return {
-        message: `${image} cannot open the data of ${describe(data)} in the volume ${database.volume} on ${record.node_id}`,
-        next: adviseOnDump(name, image, data, server),
-      };
+
+      const message = `${image} cannot open the data of ${describe(data)} in the volume ${database.volume} on ${record.node_id}`;
+      const isNewer = (server.version[0] ?? 0) > (data.version[0] ?? 0);
+      if (!isNewer && upgradedMajorOf(database.volume ?? '') !== undefined)
+        return { message, next: adviseOnUpgraded(name, data) };
+      const upgrade = isNewer ? adviseOnUpgrade(service, stack, facts) : undefined;
+      return { message, next: upgrade ?? adviseOnDump(name, image, data, server) };
     }
   }
   return undefined;

@@ -15,7 +15,7 @@ import type {
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { maxStepMs, statusAfter, statusBytesPerMs, type StatusChange } from '#model/stacks/deployments.ts';
+import { hasOutcome, maxStepMs, statusAfter, statusBytesPerMs, type StatusChange } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
@@ -23,6 +23,7 @@ import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { isImageId, pinnedDigestOf } from '#plan/images/reference.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { mayRun } from './built-images.ts';
+import { backUpDeployment } from './deployment-backup.ts';
 import { stateAfter } from './preparation.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
@@ -72,7 +73,7 @@ const awaitedImageMs = 600_000;
 /** A status that needs a shorter pause costs little more than the report that changes it. */
 const minPauseMs = 500;
 
-/** Orders the pulls of each deployment that prepares, and ends that state when they have ended. */
+/** Orders the pulls and the backup that deployments wait for, and ends each of these states with its work. */
 export function prepareDeployments(context: PlanContext): void {
   const { deploymentStatuses, stacks } = context.snapshot.tables;
   // The controller is about to supersede or cancel any other, which must not write its records first.
@@ -80,10 +81,11 @@ export function prepareDeployments(context: PlanContext): void {
     const { cancelled = 0, deployment } = stacks.get(stack)?.record ?? {};
     return number === deployment && number > cancelled;
   };
-  const preparing = entriesOf(deploymentStatuses).filter(
-    ({ record }) => record.state === 'preparing' && isCurrent(record),
-  );
-  for (const entry of preparing.sort((a, b) => (a.key < b.key ? -1 : 1))) prepare(context, entry);
+  const current = entriesOf(deploymentStatuses).filter(({ record }) => !hasOutcome(record) && isCurrent(record));
+  for (const entry of current.sort((a, b) => (a.key < b.key ? -1 : 1))) {
+    if (entry.record.state === 'preparing') prepare(context, entry);
+    if (entry.record.state === 'backing_up') backUpDeployment(context, entry);
+  }
 }
 
 /**

@@ -2,7 +2,7 @@
 // Guarantees: a rollback changes only the images that later deployments have replaced, so a database keeps what
 // `update.follow` gave it.
 import type { Deployment, DeploymentOrigin, Stack } from '#model/core/generated.ts';
-import { hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
+import { hasOutcome, type KeptDeployment, keptDeployments } from '#model/stacks/deployments.ts';
 
 type History = readonly KeptDeployment[];
 
@@ -14,7 +14,6 @@ export interface StackState {
   lineage: KeptDeployment[];
 }
 
-const keptDeployments = 20;
 /** Each deployment of a stack with hundreds of services has them all. */
 const maxHistoryBytes = 4 * 1024 * 1024;
 
@@ -99,6 +98,12 @@ export function rollbackTarget(history: History): KeptDeployment | undefined {
   return history.find(
     ({ number, status }) => number < last.number && status?.state === 'succeeded' && !status.unverified,
   );
+}
+
+/** Returns the number of the default target of a rollback with data. After a rollback, that is the one it restored. */
+export function targetWithData(history: History): number | undefined {
+  const target = rollbackTarget(history);
+  return target === lastChange(history) ? target?.origin.to : target?.number;
 }
 
 /** Checks whether only variables have changed services since a deployment. */

@@ -139,3 +139,37 @@ test('a change of variables is rehearsed too while the files that it deploys hav
   assert.equal(rehearsesAfter('it has passed', 'variables'), undefined);
   assert.equal(rehearsesAfter(undefined, 'files'), undefined);
 });
+
+test('a backup precedes another image for a service with data, and no other change', () => {
+  const [pinned, moved] = ['a', 'b'].map((digit) => `app:1@sha256:${digit.repeat(64)}`) as [string, string];
+  const app = (run: Service['run'], fields: Partial<Service> = {}) => [
+    serviceOf('app', { run: { image: 'app:1', ...run }, ...fields }),
+  ];
+  const withData = new Set(['app']);
+  const backsUp = (
+    desired: Service[],
+    stored: Service[],
+    draft: Partial<Draft> = {},
+    facts: Partial<RecordFacts> = { withData },
+  ) => deploy(desired, stored, draft, facts)?.backs_up !== undefined;
+
+  const updated = app({ image: 'app:2' });
+  assert.ok(backsUp(updated, app({})));
+  assert.ok(backsUp(app({ pinned_image: moved }), app({ pinned_image: pinned })));
+  assert.ok(backsUp(app({}, { restart: 1 }), app({})));
+  assert.ok(backsUp(updated, app({}), { plan: { ...plan, usesData: ['app'] } }, { withData: new Set() }));
+
+  assert.ok(!backsUp(updated, app({}), { noBackup: true }));
+  assert.ok(!backsUp(updated, app({}), {}, { withData: new Set() }));
+  assert.ok(!backsUp(updated, app({}), {}, {}));
+  assert.ok(!backsUp(updated, []));
+  assert.ok(!backsUp(app({ pinned_image: pinned, args: ['-v'] }), app({ pinned_image: pinned })));
+  assert.ok(!backsUp(app({}, { restart: 1 }), app({}), { origin: { type: 'redeploy' } }));
+});
+
+test('the same files without a backup replace a deployment that waits for its backup', () => {
+  const [stored, desired] = [[serviceOf('app')], [serviceOf('app', { run: { image: 'app:2' } })]];
+  const state = stateWith(desired, { backs_up: ['app'], status: { state: 'backing_up' } });
+  assert.equal(deploy(desired, stored, { state }), undefined);
+  assert.equal(deploy(desired, stored, { state, noBackup: true })?.number, 2);
+});

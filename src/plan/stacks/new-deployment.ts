@@ -11,12 +11,13 @@ import type {
   ServiceRevision,
   Stack,
 } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
+import { ownField, sameJson } from '#model/core/json.ts';
 import { isOfDeployment, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
 import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 import type { GrantTerms } from '#plan/grants/request.ts';
 import { pinnedDigestOf } from '#plan/images/reference.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { currentRun } from './deploy.ts';
 import { type DeploymentPlan, policiesOf, type RecordChange, serviceChangesOf, servicesOf } from './deployment-plan.ts';
 import { termsDigest, textsOf } from './deployment-records.ts';
@@ -40,6 +41,8 @@ export interface Draft {
   laterRevisions: boolean | undefined;
   /** The user has asked for a rehearsal. */
   rehearse?: boolean | undefined;
+  /** The user has turned off the backup before it. */
+  noBackup?: boolean | undefined;
   /** Absent if the files stay as they are. */
   files?: DraftFiles;
 }
@@ -73,6 +76,8 @@ export interface RecordFacts {
   revisions: ReadonlyMap<string, readonly ServiceRevision[]>;
   /** Those of the stack. Only a deployment of files needs them. */
   secrets: readonly Secret[];
+  /** The names of the services that have data on a node. Undefined if the cluster has no target for backups. */
+  withData?: ReadonlySet<string> | undefined;
 }
 
 const namesOf = (records: readonly { name: string }[]): string[] => records.map(({ name }) => name);
@@ -94,6 +99,7 @@ function buildRecord(draft: Draft, facts: RecordFacts): Deployment {
   const changed = servicesOf(changes.filter(({ verdict }) => verdict !== 'unchanged'));
   const digests = grants.flatMap(({ after, service }) => (after ? [[service, termsDigest(after)] as const] : []));
   const secrets = planSecrets(draft, facts);
+  const replacedImages = previousImages(draft, facts);
 
   const optional = {
     policies: textsOf(policiesOf(changes)),
@@ -108,7 +114,8 @@ function buildRecord(draft: Draft, facts: RecordFacts): Deployment {
     grants: Object.fromEntries(digests),
     built_images: files ? files.builtImages : (current?.built_images ?? []),
     defaults: (files ? files.variables?.defaults : current?.defaults) ?? {},
-    previous_images: previousImages(draft, facts),
+    previous_images: replacedImages,
+    backs_up: updatedOnData(draft, facts, replacedImages),
   };
   const deployment: Deployment = {
     stack: record.stack,
@@ -196,8 +203,30 @@ function previousImages(draft: Draft, { revisions }: RecordFacts): Record<string
   return images;
 }
 
+/** Returns the names of the services whose other image needs a backup first. `replacedImages`: as `previousImages`. */
+function updatedOnData(
+  { changes, noBackup, origin, plan }: Draft,
+  { withData }: RecordFacts,
+  replacedImages: Readonly<Record<string, string>>,
+): string[] {
+  if (noBackup || !withData) return [];
+
+  const hasOtherImage = (before: Service, after: Service): boolean => {
+    const { build, image, pinned_image: pin } = after.run ?? {};
+    if (image !== before.run?.image || !sameJson(build, before.run?.build)) return true;
+    if (pin !== undefined) return pin !== (ownField(replacedImages, after.name) ?? before.run?.pinned_image);
+    // A node has built a local tag again.
+    return after.restart !== before.restart && origin.type !== 'redeploy';
+  };
+  const updated = serviceChangesOf(changes).filter(
+    ({ base, record, verdict }) =>
+      base && verdict === 'update' && !isInternalJob(record) && hasOtherImage(base, record),
+  );
+  return namesOf(servicesOf(updated)).filter((name) => plan.usesData.includes(name) || withData.has(name));
+}
+
 /** Checks whether a new deployment would repeat the current one, so that it need not be stored. */
-function changesNothing({ changes, files, grants, state }: Draft, deployment: Deployment): boolean {
+function changesNothing({ changes, files, grants, noBackup, state }: Draft, deployment: Deployment): boolean {
   const { history, lineage, record } = state;
   const [current] = lineage;
   const hasWork = [deployment.changed, deployment.jobs, deployment.dropped_policies].some(
@@ -222,6 +251,7 @@ function changesNothing({ changes, files, grants, state }: Draft, deployment: De
 
   // The current deployment is under way, and may not have written its records yet.
   if (!sameJson(deployment.services, current.services)) return false;
+  if (noBackup && current.backs_up && !isApplied) return false;
   const fields = ['policies', 'grants', 'replaced', 'dropped'] as const;
   return isApplied || fields.every((field) => sameJson(deployment[field], current[field]));
 }

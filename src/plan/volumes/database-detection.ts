@@ -63,6 +63,8 @@ export function runsDatabase(run: Run): boolean {
   return kind !== undefined && serverCommand.test(commandOf(run)) && (kind !== 'redis' || dataVolumes(run).length > 0);
 }
 
+export const runsPostgres = (run: Run): boolean => runsDatabase(run) && kindOfServer(run) === 'postgres';
+
 /** Checks whether a run spec starts a server whose database has an identity (ADR 51). */
 export const runsDatabaseWithIdentity = (run: Run): boolean => runsDatabase(run) && kindOfServer(run) !== 'redis';
 

@@ -34,10 +34,11 @@ export const appTexts: CommandTexts = {
   },
   'rollout undo': {
     summary: 'roll back a stack or a service',
-    text: 'For a stack, deploy the files and images of a previous deployment, by default of the last one that succeeded before the last change, and wait for the outcome. Data stays as it is, and so do the environment variables that are set in the cluster. A changed job runs again in its previous version, which does not undo a schema migration.\nFor a service, roll back to its previous revision, and wait only with --wait. The next deployment of its stack undoes this.',
+    text: 'For a stack, deploy the files and images of a previous deployment, by default of the last one that succeeded before the last change, and wait for the outcome. Without --with-data, data stays as it is, and so do the environment variables that are set in the cluster. A changed job runs again in its previous version, which does not undo a schema migration.\nFor a service, roll back to its previous revision, and wait only with --wait. The next deployment of its stack undoes this.',
     examples: {
       'Undo the last deployment of a stack': 'rollout undo shop',
       'Roll back to deployment 3': 'rollout undo shop --to 3',
+      'Undo an update together with its data': 'rollout undo shop --with-data',
       'Undo the update of one service': 'rollout undo shop-web --wait',
     },
   },

@@ -239,10 +239,10 @@ export const dataTexts: CommandTexts = {
   },
   'db upgrade': {
     summary: 'upgrade a server to another major version',
-    text: 'Stop a server, dump its data, and load it into a new volume with another image. The server is down meanwhile. The previous volume is kept.',
+    text: 'Stop a server, dump its data, and load it into a new volume with another image. The server is down meanwhile. The previous volume is kept. It also upgrades the PostgreSQL of a compose file.',
     args: { image: 'the image of the new version' },
     examples: { 'Upgrade to PostgreSQL 18': 'db upgrade main postgres:18' },
-    guides: ['database-upgrade'],
+    guides: ['databases'],
   },
   'db rotate': {
     summary: 'give the databases new passwords, and restart their apps',

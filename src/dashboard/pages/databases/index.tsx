@@ -12,7 +12,7 @@ import { type Column, Table } from '#dashboard/ui/table.tsx';
 import { Status, Time } from '#dashboard/ui/text.tsx';
 import { withoutDigests } from '#dashboard/ui/differences.ts';
 import { CreateDatabase } from './consumers.tsx';
-import { ServerPage } from './server.tsx';
+import { Change, ServerPage, Upgrade } from './server.tsx';
 import { consumersOf, type Server, ServerStatus } from './servers.tsx';
 
 export function Databases() {
@@ -108,8 +108,16 @@ function OtherServers({ servers }: { servers: readonly Server[] }) {
             cell: ({ stack }) => stack && <Link href={`/stacks/${stack}`}>{stack}</Link>,
           },
           { title: 'Last backup', cell: (server) => <LastBackup {...server} /> },
+          {
+            title: 'Actions',
+            kind: 'actions',
+            cell: (server) => server.unmanaged?.has_upgrades && <Upgrade {...server} />,
+          },
         ]}
       />
+      {servers.map((server) => (
+        <Change key={server.server} {...server} />
+      ))}
     </Section>
   );
 }

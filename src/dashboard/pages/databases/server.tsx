@@ -91,7 +91,7 @@ function Details(server: Server) {
 }
 
 /** Shows the upgrade, rotation or restore that is under way, or has ended within a day. */
-function Change({ change, problem, server }: Server) {
+export function Change({ change, problem, server }: Server) {
   const activity = useActivities('database-change').data?.find(({ service }) => service === server);
   const text = problem ?? change;
   if (text === undefined) return null;
@@ -114,11 +114,8 @@ function Change({ change, problem, server }: Server) {
 
 /** Shows the actions on a database server: rotate passwords, add replicas, upgrade, and, without consumers, delete. */
 function ServerActions(listed: Server) {
-  const { image: before, server, stack } = listed;
-  const { bind, reset, values } = useFields({ image: before });
+  const { server, stack } = listed;
   const [, navigate] = useLocation();
-  const image = values.image.trim();
-  const notes = ['the server is down while its data is dumped and loaded into a new volume; the previous volume stays'];
   return (
     <>
       {listed.databases.length > 0 && (
@@ -137,19 +134,7 @@ function ServerActions(listed: Server) {
         />
       )}
       {listed.can_add_replicas && <AddReplicas {...listed} />}
-      <Action
-        label="Upgrade"
-        title={`Upgrade ${server}`}
-        operation="startDatabaseUpgrade"
-        input={{ server, image }}
-        stack={stack}
-        changes={[{ ...changeOf(`service/${server}`, { image: before }, { image }), notes }]}
-        command={commandLine('startDatabaseUpgrade', { server, image })}
-        isIncomplete={image === before}
-        onOpen={reset}
-      >
-        <TextField label="Image" required {...bind('image')} />
-      </Action>
+      <Upgrade {...listed} />
       {consumersOf(listed).length === 0 && (
         <Action
           label="Delete"
@@ -166,6 +151,28 @@ function ServerActions(listed: Server) {
         />
       )}
     </>
+  );
+}
+
+export function Upgrade({ image: before, server, stack, unmanaged }: Server) {
+  const { bind, reset, values } = useFields({ image: before });
+  const image = values.image.trim();
+  const notes = ['the server is down while its data is dumped and loaded into a new volume; the previous volume stays'];
+  if (unmanaged) notes.push('afterwards, give it this image in its compose file too');
+  return (
+    <Action
+      label="Upgrade"
+      title={`Upgrade ${server}`}
+      operation="startDatabaseUpgrade"
+      input={{ server, image }}
+      stack={stack}
+      changes={[{ ...changeOf(`service/${server}`, { image: before }, { image }), notes }]}
+      command={commandLine('startDatabaseUpgrade', { server, image })}
+      isIncomplete={image === before}
+      onOpen={reset}
+    >
+      <TextField label="Image" required {...bind('image')} />
+    </Action>
   );
 }
 

@@ -82,8 +82,9 @@ function State({ is_checked: isChecked, problem = '', state }: Backup) {
   );
 }
 
-function Restore({ backup }: { backup: Backup }) {
-  const [withDeployment, setWithDeployment] = useState(false);
+/** Shows the button that restores a backup. With `isRollback`, the stack always returns to its deployment too. */
+export function Restore({ backup, isRollback = false }: { backup: Backup; isRollback?: boolean }) {
+  const [withDeployment, setWithDeployment] = useState(isRollback);
   const [progress, setProgress] = useState<string[]>([]);
   const { at, backup_id: id, deployment, stack } = backup;
   const input = { stack, backup: id, withDeployment };
@@ -96,9 +97,9 @@ function Restore({ backup }: { backup: Backup }) {
 
   return (
     <Action
-      label="Restore the app"
+      label={isRollback ? 'Roll back with data' : 'Restore the app'}
       look="danger"
-      title={`Restore ${stack}`}
+      title={isRollback ? `Roll ${stack} back to deployment ${deployment} with its data` : `Restore ${stack}`}
       operation="restoreStack"
       input={{ ...input, confirm: true }}
       stack={stack}
@@ -118,7 +119,7 @@ function Restore({ backup }: { backup: Backup }) {
         )
       }
     >
-      {deployment !== undefined && (
+      {deployment !== undefined && !isRollback && (
         <CheckField
           label={`Also roll back to deployment ${deployment}`}
           checked={withDeployment}

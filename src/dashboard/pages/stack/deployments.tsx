@@ -10,6 +10,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { printable, Time } from '#dashboard/ui/text.tsx';
+import { Restore } from './backups.tsx';
 import { BuildLog } from './build-log.tsx';
 import { Compared } from './compared.tsx';
 import { type Deployment, DeploymentHead } from './deployment-head.tsx';
@@ -104,6 +105,7 @@ function Row(props: RowProps) {
               ),
           )}
           {!deployment.is_current && !hasFailed(state) && version !== undefined && <RollBack {...props} />}
+          {!deployment.is_current && <RollBackWithData stack={stack} to={number} />}
         </div>
       </div>
       {origin.type === 'files' && built && (
@@ -120,14 +122,15 @@ function Row(props: RowProps) {
 function RollBack({ stack, record, deployment: { number: to }, later }: RowProps) {
   const [restoreAllEnv, setRestore] = useState(false);
   const [prune, setPrune] = useState(false);
+  const [noBackup, setNoBackup] = useState(false);
   return (
     <Action
       label="Roll back to this"
       title={`Roll ${stack} back to deployment ${to}`}
       operation="rollbackStack"
-      input={{ stack, to, restoreAllEnv, prune, basedOn: record?.deployment }}
+      input={{ stack, to, restoreAllEnv, prune, noBackup, basedOn: record?.deployment }}
       stack={stack}
-      command={commandLine('rollbackStack', { stack, to, restoreAllEnv, prune })}
+      command={commandLine('rollbackStack', { stack, to, restoreAllEnv, prune, noBackup })}
       // If the files are the same, only the variables can be meant.
       onOpen={() => setRestore(later.every(({ origin }) => origin.type === 'variables' || origin.type === 'overrides'))}
     >
@@ -136,7 +139,18 @@ function RollBack({ stack, record, deployment: { number: to }, later }: RowProps
       </p>
       <CheckField label="Restore the variables too" checked={restoreAllEnv} onChange={setRestore} />
       <CheckField label="Delete services that it did not have" checked={prune} onChange={setPrune} />
+      <CheckField label="Take no backup first" checked={noBackup} onChange={setNoBackup} />
       <PausesCommits record={record} />
     </Action>
   );
+}
+
+/** Shows the button that restores the backup from before the update of this deployment, if there is one. */
+function RollBackWithData({ stack, to }: { stack: string; to: number }) {
+  const options = { watch: ['stack-backup'] } as const;
+  const rollbacks = useOperation('listRollbackBackups', { stack }, options);
+  const backups = useOperation('listStackBackups', { stack }, options);
+  const id = rollbacks.data?.find(({ deployment }) => deployment === to)?.backup_id;
+  const backup = backups.data?.find(({ backup_id: candidate }) => candidate === id);
+  return backup && <Restore backup={backup} isRollback />;
 }

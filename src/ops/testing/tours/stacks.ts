@@ -69,6 +69,7 @@ export const tour: Tour = async (ops, cluster) => {
   const { result: rolledBack } = await collect(ops.rollbackStack(context, { stack, to: 1 }));
   assert.equal(rolledBack[0]?.id, 'shop/4');
   assert.equal((await ops.stackHistory(context, { stack })).length, 4);
+  assert.deepEqual(await ops.listRollbackBackups(context, { stack }), []);
   const names = ['TZ'];
   await ops.setDefaults(context, { values: { TZ: 'UTC' } });
   assert.deepEqual((await ops.readDefaults(context, { names })).values, { TZ: 'UTC' });

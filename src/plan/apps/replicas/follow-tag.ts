@@ -137,7 +137,7 @@ function updateTo(
   const backup = managed.backUp(context, service, revision, digest);
   if (backup === 'waits') return waits(managed);
   if ('problem' in backup) return skip(backup.problem, backup.advice);
-  const { at: backupAt } = backup;
+  const { at: backupAt, hasData } = backup;
   // The backup is too old for this update, so this check ends without one.
   if (backupAt !== undefined && nowMs - (parseTimestamp(backupAt) ?? 0) > backupLastsMs) return 'done';
   const record: ServiceRevision = {
@@ -147,7 +147,12 @@ function updateTo(
     created_at: timestamp(nowMs),
     image_digest: digest,
     ...architecturesIn(answer),
-    followed: { base, from: decision.revision, ...(backupAt !== undefined && { has_data: true, backup_at: backupAt }) },
+    followed: {
+      base,
+      from: decision.revision,
+      ...(hasData && { has_data: true }),
+      ...(hasData && backupAt !== undefined && { backup_at: backupAt }),
+    },
     spec: decision.target.spec,
   };
   if (verifiedRouteOf(tables, service)) record.is_unproven = true;

@@ -39,15 +39,15 @@ import { lastJumpMs } from '#plan/core/cluster/timers.ts';
 import { awaitsCloneData } from '#plan/volumes/holds.ts';
 
 /**
- * Backs up the data of a service before it gets this revision and image. `at`: the end of the backup; absent if it has
- * no data.
+ * Backs up the data of a service before it gets this revision and image. `at`: the end of the backup, if there
+ * is one. `hasData`: the service has data of its own.
  */
 export type BackUpBeforeUpdate = (
   context: PlanContext,
   service: Service,
   revision: string,
   digest: string,
-) => 'waits' | { at?: string } | { problem: string; advice: string };
+) => 'waits' | { hasData: boolean; at?: string } | { problem: string; advice: string };
 
 /** The result of `observeService`. */
 export interface ManagedService extends Recording {

@@ -1,0 +1,160 @@
+// An update of a stack with real PostgreSQL is undone with its data, and that database gets a major upgrade.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { waitFor } from '#testing/scratch.ts';
+import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import {
+  addPostgres18,
+  type DatabaseCommands,
+  databaseCommands,
+  postgres,
+  psql,
+  wait,
+} from '#e2e/machines/databases.ts';
+import { addDatabaseImages } from '#e2e/machines/images.ts';
+
+let cluster: InstalledCluster;
+let on: DatabaseCommands;
+
+/** Version 2 migrates the table and the files, so that version 1 cannot read them. Version 3 crashes. */
+const starts = [
+  `${psql('SELECT text FROM notes')} && test -f /files/v1`,
+  `${psql('ALTER TABLE notes RENAME text TO body')}; mv /files/v1 /files/v2 || true`,
+  'exit 1',
+];
+
+interface Settings {
+  app: number;
+  database?: number;
+  backup?: object;
+}
+
+function composeFile({ app, backup = {}, database = 15 }: Settings): string {
+  const db = {
+    image: postgres(database),
+    environment: { POSTGRES_USER: 'shop', POSTGRES_DB: 'shop', POSTGRES_PASSWORD: 'secret' },
+    volumes: ['data:/var/lib/postgresql/data'],
+    configs: [{ source: 'init', target: '/docker-entrypoint-initdb.d/init.sql' }],
+    healthcheck: { test: 'pg_isready -h 127.0.0.1', interval: '1s', start_period: '120s' },
+  };
+  const web = {
+    image: `localhost/app:${app}`,
+    init: true,
+    environment: { URL: 'postgresql://shop:secret@db/shop' },
+    volumes: ['files:/files', 'cache:/cache'],
+    depends_on: { db: { condition: 'service_healthy' } },
+    healthcheck: { test: 'test -f /tmp/started', interval: '1s', start_period: '60s' },
+    'x-photoncloud': { backup: { exclude: ['cache'], ...backup } },
+  };
+  const configs = { init: { content: "CREATE TABLE notes AS SELECT 'first' AS text;" } };
+  return JSON.stringify({ services: { db, web }, configs, volumes: { data: null, files: null, cache: null } });
+}
+
+async function deploy(settings: Settings, ...flags: string[]): Promise<{ code: number | null; text: string }> {
+  await cluster.first.write('/srv/shop/compose.yaml', composeFile(settings));
+  const { code, stderr, stdout } = await cluster.admin.ctl([
+    'stack',
+    'deploy',
+    'shop',
+    '-f',
+    '/srv/shop/compose.yaml',
+    wait,
+    ...flags,
+  ]);
+  console.log(stdout + stderr);
+  return { code, text: stdout + stderr };
+}
+
+async function deployed(settings: Settings, ...flags: string[]): Promise<string> {
+  const { code, text } = await deploy(settings, ...flags);
+  assert.equal(code, 0, text);
+  return text;
+}
+
+const inWeb = (script: string): Promise<string> => on.inApp('shop-web', script);
+const notes = (): Promise<string> => inWeb(psql('SELECT * FROM notes ORDER BY 1'));
+
+before(async () => {
+  cluster = await installCluster({ name: 'stack-undo' });
+  on = databaseCommands(cluster);
+  const { first } = cluster;
+  await addDatabaseImages([first], ['postgres']);
+  await addPostgres18(first);
+  for (const [index, start] of starts.entries()) {
+    const command = ['sh', '-c', `${start} && touch /tmp/started && exec sleep 3600`];
+    const image = `FROM ${postgres(15)}\nRUN mkdir /files; touch /files/v1\nENV VERSION=${index + 1}\nSTOPSIGNAL SIGTERM`;
+    await first.must(`docker build --quiet --tag localhost/app:${index + 1} -`, {
+      input: `${image}\nENTRYPOINT ${JSON.stringify(command)}\n`,
+    });
+  }
+
+  await deployed({ app: 1 });
+  await first.must('mkdir /srv/backups');
+  await on.ctl('backup', 'target', 'add', 'disk', '/srv/backups');
+});
+
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+test('an update is undone with its data, and the writes since are named and kept', async () => {
+  await inWeb(`${psql("INSERT INTO notes VALUES ('second')")}; echo old >/cache/entry`);
+  assert.match(await deployed({ app: 2 }), /succeeded .* after the backup deploy-2-/);
+  await inWeb(
+    `${psql("INSERT INTO notes (body) VALUES ('third')")}; echo later >/files/upload; echo new >/cache/entry`,
+  );
+
+  const asked = await cluster.admin.ctl(['stack', 'rollback', 'shop', '--with-data']);
+  assert.notEqual(asked.code, 0);
+  assert.match(asked.stdout + asked.stderr, /sets aside .* since \d{4}-/);
+  assert.equal(await inWeb('echo $VERSION'), '2');
+
+  const output = await on.ctl('stack', 'rollback', 'shop', '--with-data', '--yes');
+  console.log(output);
+  assert.equal(await inWeb('echo $VERSION $(ls /files) $(cat /cache/entry)'), '1 v1 new');
+  assert.equal(await notes(), 'first\nsecond');
+
+  const keptPath = (volume: string): string => {
+    const name = new RegExp(`(${volume}\\S*) on `).exec(output.slice(output.indexOf('Previous data')))?.[1];
+    return `$(docker volume inspect --format '{{.Mountpoint}}' ${name})`;
+  };
+  await cluster.first.must(`grep later ${keptPath('shop_files')}/upload`);
+  await cluster.first.must(`grep -rlq third ${keptPath('shop_data')}/base`);
+});
+
+test('if the backup fails, nothing changes, and the flag that the error names deploys', async () => {
+  await deployed({ app: 1, backup: { before: ['false'] } });
+  const { code, text } = await deploy({ app: 2 });
+  assert.equal(code, 1, text);
+  assert.match(text, /could not back up the stack first: shop-web.*nothing was changed.*--no-backup/s);
+  assert.equal(await inWeb('echo $VERSION $(ls /files)'), '1 v1');
+
+  assert.doesNotMatch(await deployed({ app: 2 }, '--no-backup'), /after the backup/);
+  assert.equal(await inWeb('echo $VERSION'), '2');
+});
+
+test('an app that crashes, and one that is stopped, are backed up and get their next image', async () => {
+  assert.equal((await deploy({ app: 3 }, '--no-backup')).code, 1);
+  assert.match(await deployed({ app: 2 }), /after the backup/);
+
+  await on.ctl('stack', 'stop', 'shop', wait);
+  assert.match((await deploy({ app: 3 })).text, /rollout undo.*--with-data/);
+  await deployed({ app: 2 }, '--no-backup');
+});
+
+test('the PostgreSQL of the compose file is upgraded, and later deployments keep its data', async () => {
+  await inWeb(psql("SET password_encryption = md5; CREATE ROLE old LOGIN PASSWORD 'old'"));
+  const before = await notes();
+  const refused = await deploy({ app: 2, database: 18 });
+  assert.match(refused.text, /db upgrade shop-db localhost\/postgres:18/);
+
+  assert.match(await on.ctl('db', 'upgrade', 'shop-db', postgres(18)), /the volume shop_data keeps its previous data/);
+  await waitFor('the app to reach the server', async () => (await on.tryIn('shop-web', psql('SELECT 1'))).code === 0);
+  assert.equal(await notes(), before);
+  assert.match(await inWeb(psql('SHOW server_version', 'postgresql://old:old@db/shop')), /^18/);
+  await inWeb(psql("INSERT INTO notes VALUES ('upgraded')"));
+
+  assert.match((await deploy({ app: 2 })).text, /give it an image of PostgreSQL 18/);
+  await deployed({ app: 2, database: 18 });
+  assert.equal(await notes(), `${before}\nupgraded`);
+  await on.ctl('backup', 'run', 'shop');
+});

@@ -1,0 +1,177 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Service, Stack } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import { describeStatus } from '#model/stacks/deployments.ts';
+import { shopService, StackCluster } from '#plan/backups/testing/stack-cluster.ts';
+import { textsOf } from './deployment-records.ts';
+import { historyOf } from './testing/history.ts';
+
+const postgres = shopService('db', {
+  run: { image: 'postgres:17', volumes: [{ source: 'shop_db', target: '/data' }] },
+});
+
+/** Stores deployment 2, which waits for its backup, and returns a function that reads its status. */
+function deploy(
+  cluster: StackCluster,
+  { backup = {}, web = {} }: { backup?: Stack['backup']; web?: Partial<Service> } = {},
+) {
+  const history = historyOf(
+    { status: { applied: true } },
+    {
+      services: textsOf([shopService('web', web)]),
+      backs_up: ['shop-web'],
+      status: { state: 'backing_up', since: timestamp(cluster.nowMs) },
+    },
+  );
+  cluster.put('stack', { stack: 'shop', deployment: 2, backup }, 'shop');
+  for (const { status, version: _version, ...deployment } of history) {
+    cluster.put('deployment', deployment, 'shop', String(deployment.number));
+    cluster.put('deployment-status', status ?? assert.fail(), 'shop', String(deployment.number));
+  }
+
+  return () => {
+    cluster.settle();
+    return cluster.tables.deploymentStatuses.get('shop')?.get('2')?.record ?? assert.fail();
+  };
+}
+
+function crash(cluster: StackCluster, service: string): void {
+  cluster.becomesReady = (instance) => instance.service !== service;
+  cluster.put('instance', { ...(cluster.instances(service)[0] ?? assert.fail()), state: 'starting', restarts: 9 });
+}
+
+test('a deployment rolls out only once all parts of its backup are saved', () => {
+  const cluster = new StackCluster();
+  cluster.ends = ({ app }) => (app?.service === 'shop-db' ? undefined : 'done');
+  const status = deploy(cluster);
+  status();
+  cluster.wait(3000);
+  assert.equal(status().state, 'backing_up');
+
+  cluster.ends = () => 'done';
+  const { backup_id: id, state } = status();
+  assert.equal(state, 'rolling_out');
+  assert.partialDeepStrictEqual(cluster.newest(), {
+    isComplete: true,
+    record: { backup_id: id, before: 2, deployment: 1 },
+  });
+});
+
+test('the backup outlasts the retention, until 20 further deployments have followed', () => {
+  const cluster = new StackCluster();
+  const { backup_id: id } = deploy(cluster, { backup: { keep: { last: 1 } } })();
+  const isKeptAfter = (number: number): boolean => {
+    const { status: _status, version: _version, ...deployment } = historyOf({ number })[0] ?? assert.fail();
+    cluster.put('deployment', deployment, 'shop', String(number));
+    for (let run = 0; run < 4; run++) {
+      cluster.wait(60);
+      cluster.backUp();
+    }
+    return cluster.backups().some(({ isComplete, record }) => isComplete && record.backup_id === id);
+  };
+  assert.deepEqual([isKeptAfter(21), isKeptAfter(22)], [true, false]);
+});
+
+test('an automatic update backs up the whole stack, and that backup stays while the update has failed', () => {
+  const web = shopService('web', { update: { deadline_s: 60, follow: { schedule: '3600' } } });
+  const cluster = new StackCluster([shopService('db')]);
+  cluster.registry = () => ({ digest: 'web@one' });
+  cluster.put('service', web);
+  cluster.settle();
+
+  cluster.registry = () => ({ digest: 'web@bad' });
+  cluster.becomesReady = ({ service }) => service !== 'shop-web';
+  cluster.wait(3600);
+  cluster.wait(60);
+  const update = () => cluster.backups().find(({ record }) => record.trigger === 'update');
+  assert.deepEqual(
+    update()?.parts.map(({ service }) => service),
+    ['shop-db', 'shop-web'],
+  );
+  assert.equal(cluster.assignments('shop-web')[0]?.image_digest, 'web@bad');
+
+  cluster.put('instance', { ...(cluster.instances('shop-web')[0] ?? assert.fail()), state: 'unhealthy' });
+  for (let run = 0; run < 5; run++) cluster.wait(3600);
+  assert.ok(cluster.backups().filter(({ isComplete }) => isComplete).length >= 3);
+  assert.equal(update()?.isComplete, true);
+});
+
+test('if the backup fails, the deployment is withdrawn, and names the flag and the setting', () => {
+  const cluster = new StackCluster();
+  cluster.ends = ({ app }) => (app?.service === 'shop-db' ? 'failed' : 'done');
+  const { advice = '', applied, failure, state } = deploy(cluster)();
+  assert.deepEqual([state, applied], ['rolling_back', undefined]);
+  assert.match(failure?.message ?? '', /shop-db.*the disk is full/);
+  assert.match(advice, /--no-backup.*before_update: false/);
+});
+
+test('no backup is taken if a setting turns it off, or if all data is excluded', () => {
+  for (const settings of [
+    { backup: { before_update: false } },
+    { web: { backup: { before_update: false } } },
+    { backup: { enabled: false } },
+    { backup: { exclude: ['db', 'web'] } },
+  ]) {
+    const cluster = new StackCluster();
+    assert.equal(deploy(cluster, settings)().state, 'rolling_out');
+    assert.ok(
+      cluster.backups().every(({ record }) => record.before === undefined),
+      JSON.stringify(settings),
+    );
+  }
+});
+
+test('a stopped service is saved at once', () => {
+  const cluster = new StackCluster();
+  cluster.put('service', shopService('db', { stopped: true }));
+  cluster.settle();
+  assert.notEqual(deploy(cluster)().backup_id, undefined);
+});
+
+test('a database that does not get ready is saved as files, after a short wait', () => {
+  const cluster = new StackCluster([postgres, shopService('web')]);
+  crash(cluster, 'shop-db');
+  const contents = new Map<unknown, unknown>();
+  cluster.ends = ({ app, content, task }) => {
+    if (task === 'backup') contents.set(app?.service, content);
+    return 'done';
+  };
+  const status = deploy(cluster);
+  assert.equal(status().state, 'backing_up');
+
+  cluster.wait(20);
+  assert.notEqual(status().backup_id, undefined);
+  assert.deepEqual(Object.fromEntries(contents), { 'shop-db': 'files', 'shop-web': 'dump' });
+});
+
+test('a broken database is saved without the pause that its stack asks for', () => {
+  const cluster = new StackCluster([postgres, shopService('web')]);
+  crash(cluster, 'shop-db');
+  // No part is saved while the run prepares its pause.
+  cluster.ends = () => (cluster.newest().record.phase === 'preparing' ? undefined : 'done');
+  const status = deploy(cluster, { backup: { pause: true } });
+  status();
+  cluster.wait(20);
+  assert.notEqual(status().backup_id, undefined);
+  assert.match(cluster.newest().record.why_apart ?? '', /shop-db\/0: its instance is not ready/);
+});
+
+test('a broken service that cannot be saved does not stop its fix, and the status says so', () => {
+  const cluster = new StackCluster();
+  crash(cluster, 'shop-web');
+  cluster.ends = ({ app }) => (app?.service === 'shop-web' ? 'failed' : 'done');
+  const status = deploy(cluster);
+  cluster.wait(20);
+  assert.equal(status().state, 'rolling_out');
+  assert.match(describeStatus(status()), /no backup precedes it: shop-web\/0 did not work/);
+});
+
+test('a broken service does not excuse the failed backup of another one', () => {
+  const cluster = new StackCluster();
+  crash(cluster, 'shop-web');
+  cluster.ends = () => 'failed';
+  const status = deploy(cluster);
+  cluster.wait(20);
+  assert.equal(status().state, 'rolling_back');
+});

@@ -14,6 +14,8 @@ let one: Machine;
 const ctl = (line: string): Promise<string> =>
   one.must(`cd /srv/media; NODE_COMPILE_CACHE=/run/compiled PHOTONCLOUD_TIMEOUT=600s photoncloud-ctl ${line}`);
 
+const listShares = (): Promise<string> => one.must('docker volume ls -q --filter label=photoncloud.network-volume');
+
 /** Deploys an app that writes a line to a directory of the NFS server. */
 async function deploy(directory: string, line: string): Promise<void> {
   const command = ['sh', '-c', `echo ${line} >>/films/log; exec sleep 86400`];
@@ -30,12 +32,12 @@ before(async () => {
   await addPackages(one, ['nfs-kernel-server'], 'debian-13');
   await one.must(`mkdir -p /srv/media /srv/nfs/old /srv/nfs/new
     echo '/srv/nfs ${one.ip}(rw,fsid=0,no_root_squash,no_subtree_check)' >/etc/exports
-    systemctl restart nfs-server`);
+    systemctl start nfs-server; exportfs -r`);
   await importBusybox(one, 'docker');
   await installPackage(one);
   await ctl('install --cluster prod --no-ingress');
   const tryCtl = (args: readonly string[], input = '') =>
-    one.run(`photoncloud-ctl ${args.map(quote).join(' ')}`, { input });
+    one.run(`PHOTONCLOUD_TIMEOUT=600s photoncloud-ctl ${args.map(quote).join(' ')}`, { input });
   await setTimings(tryCtl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
 });
 afterEach(async (t) => {
@@ -52,9 +54,8 @@ test('an app writes to an NFS server without a volume by hand, and its next cont
 
 test('changed options mount the other share, and deleting the stack deletes no file on the server', async () => {
   await deploy('new', 'third');
+  assert.notEqual(await listShares(), '');
   await ctl('stack delete media --yes');
-  await one.waitFor('the deletion of the volumes', () =>
-    one.must('test -z "$(docker volume ls --quiet --filter label=photoncloud.network-volume)"'),
-  );
+  await one.waitFor('the deletion of the volumes', async () => (await listShares()) === '');
   assert.equal(await one.must('cat /srv/nfs/old/log /srv/nfs/new/log'), 'first\nsecond\nthird\n');
 });

@@ -27,6 +27,7 @@ import { orderOf } from './container-spec.ts';
 import { etcCopyOf, replaceDirectories, replaceLinkedUserFiles } from './etc-copy.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
 import { type ContainerMounts, isFileOfVolume, mayStartUnchecked, volumeOfPin } from './mounts.ts';
+import { isNetworkVolume } from './network-volumes.ts';
 import { joinedId } from './observed-unit.ts';
 import { isLayerInUse } from './pins.ts';
 import type { EngineStorage } from './storage.ts';
@@ -138,6 +139,8 @@ export class MountTargets {
           isGranted: !volume && !isOfApp && !harmlessFiles.includes(source),
           source,
           volume,
+          // Any machine may write to a share, and its files are not here before the start.
+          isShared: volume !== undefined && isNetworkVolume(volume),
         };
       }),
       ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({

@@ -48,6 +48,7 @@ test("the files of a container are those that exist within the node's policy; if
   const inspected = { inspect: async () => ({ Config: {}, HostConfig: {}, NetworkSettings: {}, State: {} }) };
   const docker = {
     listNetworks: async () => [],
+    listVolumes: async () => ({ Volumes: [] }),
     listContainers: async () => [{ Names: ['/web'], Labels }],
     getContainer: () => inspected,
     getImage: () => inspected,
@@ -66,4 +67,27 @@ test("the files of a container are those that exist within the node's policy; if
   writeFileSync(`${path}/stat`, '#!/bin/sh\nkill $$\n', { mode: 0o755 });
   process.env['PATH'] = path;
   assert.deepEqual(await filesWithin([`read:${path}`]), [`${path}/compose.yaml`, `${path}/gone.yaml`, path]);
+});
+
+test("a container's share is reported with its device, and without its options", async () => {
+  const Labels = { 'com.docker.compose.container-number': '1', 'com.docker.compose.service': 'web' };
+  const Mounts = ['nas', 'plain'].map((Name) => ({ Name, Destination: `/${Name}`, RW: true }));
+  const Options = { type: 'cifs', device: '//nas/films', o: 'password=hunter2' };
+  const inspected = { inspect: async () => ({ Config: {}, HostConfig: {}, NetworkSettings: {}, State: {} }) };
+  const docker = {
+    listNetworks: async () => [],
+    listVolumes: async () => ({ Volumes: [{ Name: 'nas', Options }, { Name: 'plain' }] }),
+    listContainers: async () => [{ Names: ['/web'], Labels: { ...Labels, 'com.docker.compose.project': 'a' }, Mounts }],
+    getContainer: () => inspected,
+    getImage: () => inspected,
+  } as unknown as Docker;
+  const [found] = await new ForeignDataFinder(docker, { clusterId: 'demo' }).containers({
+    directory: '/a',
+    projects: ['a'],
+    sources: [],
+  });
+  assert.deepEqual(found?.written, [
+    { source: 'nas', target: '/nas', device: '//nas/films' },
+    { source: 'plain', target: '/plain' },
+  ]);
 });

@@ -7,6 +7,7 @@ import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { builtInNetworks } from '#model/network/defaults.ts';
+import { isNetworkType } from '#model/volumes/network-volumes.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import { isTraefik } from '#plan/stacks/traefik.ts';
 import {
@@ -82,6 +83,8 @@ export class ForeignDataFinder {
   async containers({ directory, projects }: DataQuery): Promise<ComposeContainer[]> {
     const found: ComposeContainer[] = [];
     const networks = await this.#docker.listNetworks().catch(failedTo('list the networks'));
+    const shares = (await this.#volumes()).filter(({ Options }) => isNetworkType(Options?.['type']));
+    const devices = new Map(shares.map(({ Name, Options }) => [Name, { device: Options?.['device'] ?? '' }]));
     for (const listed of await this.#docker.listContainers({ all: true }).catch(failedTo('list the containers'))) {
       const { container: name, directory: projectDirectory, project, service } = placeInCompose(listed);
       if (service === '' || (projectDirectory !== directory && !projects.includes(project))) continue;
@@ -117,7 +120,7 @@ export class ForeignDataFinder {
         image_id: image.Id,
         digests: image.RepoDigests ?? [],
         written: mountsOf(listed).flatMap(({ isWritable, source, use: { target } }) =>
-          isWritable ? { source, target } : [],
+          isWritable ? { source, target, ...devices.get(source) } : [],
         ),
         files: filesOf(listed, this.#ceiling),
         ports: [...new Set(bindings.map(({ HostPort }) => Number(HostPort)).filter((port) => port > 0))],

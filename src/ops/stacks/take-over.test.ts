@@ -84,10 +84,11 @@ async function cluster() {
   const inputOf = ({
     machine = 'a',
     services = files,
+    volumes = { data: {} },
     ...more
-  }: Partial<DeployInput> & { machine?: string; services?: object }) => {
+  }: Partial<DeployInput> & { machine?: string; services?: object; volumes?: object }) => {
     const found = {
-      '/my_shop/compose.yaml': { kind: 'file' as const, text: JSON.stringify({ services, volumes: { data: {} } }) },
+      '/my_shop/compose.yaml': { kind: 'file' as const, text: JSON.stringify({ services, volumes }) },
     };
     const bundle = {
       names: ['compose.yaml'],
@@ -181,6 +182,21 @@ test('a node attracts the stack only if it is the machine of the command with th
   for (const container of [db, web]) container.is_here = false;
   await assert.rejects(deploy({ takeOver }), { next: /--data-on a/ });
   await deploy({ takeOver, machine: 'laptop', dataOn: ['a'] });
+});
+
+test('a container with a share is taken over, unless its volume is older than the options in the files', async () => {
+  const share = { type: 'nfs', device: ':/films', o: 'addr=10.0.0.5' };
+  const services = { ...files, web: { ...files.web, volumes: ['nas:/nas'] } };
+  const given = { takeOver, services, volumes: { data: {}, nas: { driver_opts: share } } };
+  const { deploy, node, service } = await cluster();
+  const web = node.containers[1] ?? assert.fail();
+
+  web.written = [{ source: 'my_shop_nas', target: '/nas' }];
+  await assert.rejects(deploy(given), { message: /has my_shop_nas at \/nas, which shop-web would not get/ });
+
+  web.written = [{ source: 'my_shop_nas', target: '/nas', device: share.device }];
+  await deploy(given);
+  assert.deepEqual((await service('shop-web')).run?.volumes?.[0]?.driver_opts, share);
 });
 
 test('if the files do not match the containers, nothing is written', async () => {

@@ -132,8 +132,10 @@ export function decideOldData(
 export function checkMounts({ containers, data }: OldProject, services: readonly Service[]): void {
   for (const { is_running: isRunning, name, record, written } of containers) {
     const { run } = services.find((service) => service.name === record) ?? {};
-    for (const { source, target } of run ? written : []) {
+    for (const { device, source, target } of run ? written : []) {
       const serviceMount = run?.volumes?.find((volume) => normalizePath(volume.target) === target);
+      // The name of a share's volume says nothing: Docker Compose keeps a volume after its options have changed.
+      if (device !== undefined && serviceMount?.driver_opts?.device === device) continue;
       const isPath = serviceMount?.source.startsWith('/') === true;
       // A symlink, or a volume that is bound to a directory, gives the same files another name. A node sees that only
       // in a running container.

@@ -28,8 +28,8 @@ export interface ComposeContainer extends Pick<OldContainer, 'id' | 'is_running'
   image_id: string;
   /** Of its image, as `NAME@sha256:…`. */
   digests: string[];
-  /** Its writable volumes and bind mounts, without system paths. */
-  written: { source: string; target: string }[];
+  /** Its writable volumes and bind mounts, without system paths. `device`: of a share of NFS or CIFS. */
+  written: { source: string; target: string; device?: string }[];
   /** The compose files and env files with which it was created, unless they are known to be missing. */
   files: string[];
   /** The fixed ports of the machine that it publishes. */

@@ -66,3 +66,9 @@ test('a volume of another type is still created by hand', () => {
   const { run } = convert('type: ext4, device: /dev/sda1');
   assert.deepEqual(run.volumes, [{ source: 'shop_nas', external: true, target: '/a' }]);
 });
+
+test('no part of a password with an escaped comma enters a record: its volume is created by hand', () => {
+  const { findings, run } = convert('type: cifs, device: //nas/films, o: "username=tv,password=hun,,ter2"');
+  assert.deepEqual(run.volumes, [{ source: 'shop_nas', external: true, local: false, target: '/a' }]);
+  assert.doesNotMatch(JSON.stringify(findings), /ter2/);
+});

@@ -14,6 +14,8 @@ export function shareOf(volume: Part | undefined): Omit<DriverOpts, 'password_en
   const keys = fieldsOf(volume);
   const options = fieldsOf(keys.get('driver_opts'));
   const [type, device = '', o = ''] = ['type', 'device', 'o'].map((key) => textOf(options.get(key)));
+  // Two commas are one of the password, whose rest would count as an option.
+  if (/(^|,) *pass(word)?=[^,]*,,/.test(o)) return undefined;
   const hasOtherOptions = [...options.keys()].some((key) => !['type', 'device', 'o'].includes(key));
   const isLocalDriver = ['', 'local'].includes(textOf(keys.get('driver')));
   return isNetworkType(type) && device !== '' && isLocalDriver && !hasOtherOptions ? { type, device, o } : undefined;

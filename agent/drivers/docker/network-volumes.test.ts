@@ -15,6 +15,8 @@ test('neither the options of a share nor its password can turn it into a bind mo
     return volumes.provide(spec, { SECRET: 'x,bind' }, () => assert.fail('it has created a container'));
   };
   await assert.rejects(provide({ o: 'rw,bind' }), /must not contain bind/);
+  await assert.rejects(provide({ o: 'credx=/root/file' }), /must not contain credx/);
+  await assert.rejects(provide({ device: '--fstab=/srv/mine' }), /must not begin with a hyphen/);
   await assert.rejects(provide({ password_env: 'SECRET' }), /a password with a comma/);
 });
 

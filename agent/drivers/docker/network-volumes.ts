@@ -86,6 +86,8 @@ function engineOptionsOf(share: DriverOpts, secretEnv: Variables, target: string
 
   const problem = whyUnsafeOptions(options);
   if (problem !== undefined) throw refused(`driver_opts.o ${problem}`);
+  // Podman passes it to the program mount, which would take it for an option.
+  if (device.startsWith('-')) throw refused('driver_opts.device must not begin with a hyphen');
   if (passwordEnv === undefined) return { type, device, ...(options !== undefined && { o: options }) };
 
   const password = secretEnv[passwordEnv];

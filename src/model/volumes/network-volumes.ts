@@ -8,7 +8,7 @@ export function isNetworkType(type: string | undefined): type is DriverOpts['typ
 }
 
 /** With these, an engine ignores the type and mounts something of the machine, or reads one of its files. */
-const machineOption = /^(r?(bind|shared|slave|private|unbindable)|move|remount|loop|u?helper|cred(entials)?|x-.*)$/i;
+const machineOption = /^(r?(bind|shared|slave|private|unbindable)|move|remount|loop|u?helper|cred.*|x-.*)$/i;
 
 /** Returns why an engine must not get these mount options, without their values; undefined if it may. */
 export function whyUnsafeOptions(options: string | undefined): string | undefined {

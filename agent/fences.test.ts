@@ -93,3 +93,18 @@ test('a container does not start if its fence cannot be armed', () =>
     await bed.clock.advance(60_000);
     assert.ok(bed.units().includes('web-2 created'), bed.units().join());
   }));
+
+test('a fence that cannot be armed keeps no other one from being renewed', () =>
+  withBed(async (bed) => {
+    const dueMs = await start(bed);
+    await bed.assign('web-2', { slot: 2, stop_after_s: 60 });
+    await bed.untilState('web-2', 'ready');
+    assert.ok(bed.fenceDeadlines);
+    const { arm } = bed.fenceDeadlines;
+    bed.fenceDeadlines.arm = (name, ...rest) =>
+      name.includes('web-0') ? Promise.reject(new Error('its watcher does not start')) : arm(name, ...rest);
+
+    await bed.clock.advance(1000 * fenceS);
+    for (const name of dueMs.keys()) if (name.includes('web-0')) dueMs.delete(name);
+    assert.ok(leftS(bed, dueMs) > fenceS - 6);
+  }));

@@ -121,12 +121,18 @@ export class Fences implements Part {
   /** Renews each fence, and gives one to a container that began without. An engine that hangs delays no renewal. */
   async #armAll(contactMs: number): Promise<void> {
     const names = this.#options.deadlines.list();
+    const errors: unknown[] = [];
     for (const instance of this.#instances?.values() ?? []) {
       const container = names.find((name) => name.startsWith(prefixOf(instance)))?.slice(prefixOf(instance).length);
       const unit = instance.unit.known ? instance.unit.value : undefined;
-      if (container !== undefined) await this.#arm(instance, container, contactMs);
-      else if (unit && (await this.#canKill(instance))) await this.#arm(instance, unit.id, contactMs);
+      try {
+        if (container !== undefined) await this.#arm(instance, container, contactMs);
+        else if (unit && (await this.#canKill(instance))) await this.#arm(instance, unit.id, contactMs);
+      } catch (error) {
+        errors.push(error);
+      }
     }
+    if (errors.length > 0) throw errors[0];
   }
 
   /** Sets the deadline of an instance's container, and disarms those of its previous containers. */

@@ -87,9 +87,12 @@ export function openHostWarnings({ routes = [] }: Service, hosts: readonly strin
 
 /** Returns `openHostWarnings` for the hosts that the overrides add to these services. */
 export function openOverrideWarnings(overrides: Overrides, services: readonly Service[]): string[] {
-  return services.flatMap((service) =>
-    openHostWarnings(service, overridesOf(overrides, service.name).routes?.map(({ host }) => host) ?? []),
-  );
+  return services.flatMap((service) => {
+    const added = overridesOf(overrides, service.name).routes?.map(({ host }) => host) ?? [];
+    // A clone has other host names in place of the original's.
+    const served = added.filter((host) => service.routes?.some((route) => route.host === host));
+    return openHostWarnings(service, served);
+  });
 }
 
 /** The services of a stack before a deployment, and those of its files. */

@@ -991,6 +991,23 @@ test('a commit is deployed only after its rehearsal has verified it, and the clo
   assert.equal(await imageOf('shop-rehearsal-web'), undefined);
 });
 
+test('a rehearsal runs the image that was built for its stack', async (t) => {
+  const { api, attemptOf, connect, git, open, until } = await bed(t);
+  await open();
+  await connect({ rehearses: true });
+  const commit = git.push(url, {
+    'compose.yaml': `services: { web: { build: ., ${withCheck} } }`,
+    Dockerfile: 'FROM a',
+  });
+
+  const rehearsed = await until(async () => {
+    const image = (await readRecord(api, 'service', ['shop-rehearsal-web']))?.run?.image;
+    return image === 'web:1' ? undefined : image;
+  });
+  assert.equal((await attemptOf(commit)).state, 'deployed');
+  assert.equal(rehearsed, (await readRecord(api, 'service', ['shop-web']))?.run?.image);
+});
+
 test("a rehearsal leaves a user's stack with its name alone", async (t) => {
   const { admin, api, connect, open, push } = await bed(t);
   await open();

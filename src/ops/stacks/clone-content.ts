@@ -71,9 +71,18 @@ export async function readCopy(context: CopyContext, { deployment: number, from,
   await confine(context, { stack: name, clone: { of: from } }, services);
 
   const files = Object.entries(bundle.files).filter(([path]) => !data.some((relative) => relative.path === path));
+  // A built image without a name of its own is named after its stack.
+  const imageNames = new Map(original.builds.map(({ image }, index) => [image, converted.builds[index]?.image]));
+  const withImageNames = <T>(byImage: Record<string, T> = {}): Record<string, T> =>
+    Object.fromEntries(Object.entries(byImage).map(([image, value]) => [imageNames.get(image) ?? image, value]));
   return {
     ...renamedSettings({ from, to: name, names }, { overrides, variables }),
-    bundle: { ...bundle, files: Object.fromEntries(files) },
+    bundle: {
+      ...bundle,
+      files: Object.fromEntries(files),
+      built: withImageNames(bundle.built),
+      image_volumes: withImageNames(bundle.image_volumes),
+    },
     directories: directoriesOf(hashes, archives),
     images: await readImages(context, servicesIn(kept.deployment.services), names),
   };

@@ -36,6 +36,9 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
   const restored = [...tables.moves.values()].flatMap(({ record }) =>
     hasEnded(record) ? [] : (record.restore?.run ?? []),
   );
+  const cloned = [...tables.stacks.values()].flatMap(({ record: { clone } }) =>
+    clone?.awaits_data && clone.problem === undefined ? (clone.backup ?? []) : [],
+  );
   return new Set([
     ...namesOf(all.filter(({ record }) => record.ended_at === undefined)),
     ...namesOf(complete.filter((backup, index) => index === 0 || !trusted.includes(backup))),
@@ -43,6 +46,7 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
     ...namesOf([...rollbackBackupsOf(tables, stack).values(), ...backupsOfOpenUpdates(tables, complete)]),
     ...namesOf(complete.filter(isVerified).slice(0, 1)),
     ...restored,
+    ...cloned,
   ]);
 }
 

@@ -81,6 +81,17 @@ test('the retention drops whole runs', () => {
   assert.equal(cluster.snapshotsOf('shop-db').length, 3);
 });
 
+test('the retention keeps the backup of a clone that has not got its data yet', () => {
+  const cluster = new StackCluster();
+  cluster.backUp({ trigger: 'clone' });
+  const { record } = cluster.newest();
+  const clone = { of: 'shop', backup: runOf(record), awaits_data: true };
+  cluster.put('stack', { stack: 'shop-pr-1', clone }, 'shop-pr-1');
+  for (let hour = 0; hour < 6; hour++) cluster.wait(hourS);
+
+  assert.equal(cluster.backups().find((backup) => runOf(backup.record) === clone.backup)?.isComplete, true);
+});
+
 test('a part on a lost node fails its run, and the other parts keep their schedule', () => {
   const cluster = new StackCluster([shopService('db')]);
   cluster.addNode('n1');

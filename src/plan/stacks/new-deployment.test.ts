@@ -173,3 +173,16 @@ test('the same files without a backup replace a deployment that waits for its ba
   assert.equal(deploy(desired, stored, { state }), undefined);
   assert.equal(deploy(desired, stored, { state, noBackup: true })?.number, 2);
 });
+
+test('the same files replace a deployment under way if only one of the two is rehearsed', () => {
+  const underWay = (fields: Partial<Deployment>) => stateWith([newWeb], { ...fields, status: { state: 'preparing' } });
+  assert.equal(deploy([newWeb], [web], { state: underWay({}), rehearse: true })?.rehearses, true);
+  assert.ok(deploy([newWeb], [web], { state: underWay({ rehearses: true }) }));
+  assert.equal(deploy([newWeb], [web], { state: underWay({ rehearses: true }), rehearse: true }), undefined);
+});
+
+test('a commit that changes no record is not rehearsed', () => {
+  const draft = { origin: { type: 'commit', commit: 'c'.repeat(40) }, rehearse: true } as const;
+  assert.equal((deploy([web], [web], draft) ?? assert.fail()).rehearses, undefined);
+  assert.equal(deploy([newWeb], [web], draft)?.rehearses, true);
+});

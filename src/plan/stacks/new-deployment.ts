@@ -129,13 +129,24 @@ function buildRecord(draft: Draft, facts: RecordFacts): Deployment {
   if (facts.version !== undefined) deployment.version = facts.version;
   if (draft.laterRevisions) deployment.later_revisions = true;
   if (origin.type === 'scale') deployment.is_written = true;
-  if (draft.rehearse || buildsOnUnrehearsed(draft)) deployment.rehearses = true;
+  if ((draft.rehearse && mayChangeRecords(draft, deployment)) || buildsOnUnrehearsed(draft))
+    deployment.rehearses = true;
   if (origin.type === 'commit') deployment.awaits_images = true;
   if (files ? files.backup : current?.sets_backup) deployment.sets_backup = true;
   deployment.previous = previousState(record, secrets.replaced);
   const stored = { deployment, variables: facts.variables, operator: facts.author.created_by };
   deployment.settings = settingsText(stackAfter(record, draft, stored));
   return deployment;
+}
+
+/** Checks whether there is something to rehearse. A deployment under way may still change the stored records. */
+function mayChangeRecords({ changes, state: { history } }: Draft, deployment: Deployment): boolean {
+  const hasChanges = changes.some(({ verdict }) => verdict !== 'unchanged');
+  return hasChanges || hasWork(deployment) || !hasOutcome(history[0]?.status);
+}
+
+function hasWork({ changed, dropped_policies: droppedPolicies, jobs }: Deployment): boolean {
+  return [changed, jobs, droppedPolicies].some((names) => names !== undefined);
 }
 
 /** Checks whether a deployment would bring files to the stack that still have to pass a rehearsal. */
@@ -229,10 +240,8 @@ function updatedOnData(
 function changesNothing({ changes, files, grants, noBackup, state }: Draft, deployment: Deployment): boolean {
   const { history, lineage, record } = state;
   const [current] = lineage;
-  const hasWork = [deployment.changed, deployment.jobs, deployment.dropped_policies].some(
-    (names) => names !== undefined,
-  );
-  const isApplied = !hasWork && grants.length === 0 && changes.every(({ verdict }) => verdict === 'unchanged');
+  const isApplied =
+    !hasWork(deployment) && grants.length === 0 && changes.every(({ verdict }) => verdict === 'unchanged');
   if (!files) return isApplied;
   if (!current || files.takeover || current.status?.failure || current.number <= (record.cancelled ?? 0)) return false;
 
@@ -252,6 +261,7 @@ function changesNothing({ changes, files, grants, noBackup, state }: Draft, depl
   // The current deployment is under way, and may not have written its records yet.
   if (!sameJson(deployment.services, current.services)) return false;
   if (noBackup && current.backs_up && !isApplied) return false;
+  if (deployment.rehearses !== current.rehearses && !isApplied) return false;
   const fields = ['policies', 'grants', 'replaced', 'dropped'] as const;
   return isApplied || fields.every((field) => sameJson(deployment[field], current[field]));
 }

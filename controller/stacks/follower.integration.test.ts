@@ -1008,6 +1008,27 @@ test('a rehearsal runs the image that was built for its stack', async (t) => {
   assert.equal(rehearsed, (await readRecord(api, 'service', ['shop-web']))?.run?.image);
 });
 
+test('a rehearsal fails if its database would be empty, and names other data that its clone lacks', async (t) => {
+  const { api, attemptOf, connect, git, open } = await bed(t);
+  await open();
+  const pushWith = (image: string) => {
+    const web = `{ image: "${image}", volumes: ["data:/data"], ${withCheck}, x-photoncloud: { backup: { enabled: false } } }`;
+    return attemptOf(git.push(url, { 'compose.yaml': `{ services: { web: ${web} }, volumes: { data: {} } }` }));
+  };
+  await pushWith('redis:7');
+  const volume = { service: 'shop-web', slot: '0', node_id: 'n1', sources: ['shop_data'] };
+  await api.put(keyOf('demo', 'volume', 'shop-web', '0'), { ...volume, created_at: '2026-12-01T00:00:00Z' });
+  await connect({ rehearses: true });
+
+  const { deployment } = await pushWith('redis:8');
+  const status = await readRecord(api, 'deployment-status', [stack, String(deployment)]);
+  assert.equal(status?.rehearsed, 'the rehearsal has verified web; its clone lacked the data of shop_data');
+  assert.match(
+    (await pushWith('postgres:18')).message ?? '',
+    /could verify nothing: the stack's backup lacks shop-web/,
+  );
+});
+
 test("a rehearsal leaves a user's stack with its name alone", async (t) => {
   const { admin, api, connect, open, push } = await bed(t);
   await open();

@@ -7,6 +7,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { DeploymentStatus, Stack } from '#model/core/generated.ts';
 import { withoutUndefined } from '#model/core/json.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { listed } from '#model/core/phrases.ts';
 import {
   hasOutcome,
   isRolledOut,
@@ -18,12 +19,20 @@ import type { AgentsContext } from '#ops/core/agents.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { follow } from '#ops/core/stream.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
-import { readValid } from '#ops/store/change.ts';
 import { mirroredEntry, mirroredHistory } from '#ops/store/mirrored-records.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type Row, waitRows } from '#ops/store/wait-rows.ts';
+import { partsOf } from '#plan/backups/stack-backups.ts';
+import { unclonedData } from '#plan/stacks/clones.ts';
 import { stateAfter } from '#plan/stacks/preparation.ts';
 import { refuseAsParent } from '#plan/stacks/previews.ts';
-import { evaluateRehearsal, failedRehearsalStaysMs, rehearsalName, type Verdict } from '#plan/stacks/rehearsal.ts';
+import {
+  evaluateRehearsal,
+  failedRehearsalStaysMs,
+  rehearsalName,
+  unsavedDatabases,
+  type Verdict,
+} from '#plan/stacks/rehearsal.ts';
 import { type CloneInput, createClone, requestCloneBackup } from './clone.ts';
 import { deployCopy } from './clone-content.ts';
 import { deleteDisposable } from './disposables.ts';
@@ -43,8 +52,17 @@ export async function rehearse(context: RehearsalContext, deployment: KeptDeploy
   refuseAsParent(parent, 'a rehearsal');
   const running = lineage.find((kept) => isRolledOut(kept) && kept.number > (parent.cancelled ?? 0));
 
+  const { tables } = (await readSnapshot(context)).snapshot;
   // Each later step has a message.
   if (status?.message === undefined) {
+    const unsaved = unsavedDatabases(tables, deployment);
+    if (unsaved.length > 0)
+      return {
+        state: 'rolling_back',
+        failure: { message: `its rehearsal could verify nothing: the stack's backup lacks ${listed(unsaved)}` },
+        advice: 'include that data in the backups, or deploy without --rehearse',
+      };
+
     await cloneForRehearsal(context, deployment, running?.number ?? number);
     return { state: 'rehearsing', message: `cloning the stack as ${name}` };
   }
@@ -63,14 +81,14 @@ export async function rehearse(context: RehearsalContext, deployment: KeptDeploy
     return failed({ message: `${name} did not get the data: ${problem}` });
   }
 
-  const tables = { meta: await readValid(context, 'cluster', []) };
-  if (before || !running) return afterVerdict(deployment, evaluateRehearsal(latest, before, tables));
+  const uncloned = unclonedData(tables, stack, partsOf(tables, stack));
+  if (before || !running) return afterVerdict(deployment, evaluateRehearsal(latest, before, tables), uncloned);
 
   // Even if the running files have failed there: the new ones may be their fix.
   const deployed = await follow(deployCopy(context, { from: stack, deployment: number, name }), () => undefined);
   if (deployed.some(({ kind }) => kind === 'deployment'))
     return { state: 'rehearsing', message: `deploying to ${name}` };
-  return afterVerdict(deployment, evaluateRehearsal(undefined, latest, tables));
+  return afterVerdict(deployment, evaluateRehearsal(undefined, latest, tables), uncloned);
 }
 
 /** Creates the clone of a rehearsal with the stack's data and one of its deployments, in place of an earlier one. */
@@ -123,8 +141,10 @@ async function awaitClone(
   if (outcome !== 'done') throw new PhotonError('conflict', `could not observe ${name}`);
 }
 
-function afterVerdict(deployment: KeptDeployment, verdict: Verdict): StatusChange {
-  if (verdict.type === 'passed') return { ...stateAfter(deployment, 'rehearsal'), rehearsed: verdict.summary };
+/** Returns the status after a rehearsal. `uncloned`: the stack's data that its clone did not get. */
+function afterVerdict(deployment: KeptDeployment, verdict: Verdict, uncloned: readonly string[]): StatusChange {
+  const gap = uncloned.length > 0 ? `; its clone lacked the data of ${listed(uncloned)}` : '';
+  if (verdict.type === 'passed') return { ...stateAfter(deployment, 'rehearsal'), rehearsed: verdict.summary + gap };
   if (verdict.type === 'unchecked')
     return {
       state: 'rolling_back',

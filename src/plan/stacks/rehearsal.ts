@@ -5,10 +5,13 @@ import { revisionOf } from '#model/apps/revision.ts';
 import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { requestedDatabasesOf } from '#model/databases/requests.ts';
 import { describeStatus, hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
 import { verifiedRouteOf } from '#plan/apps/rollouts/verify-request.ts';
+import { partsOf } from '#plan/backups/stack-backups.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
+import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { awaitedOf } from './deploy.ts';
 import { servicesIn } from './deployment-records.ts';
 
@@ -29,6 +32,20 @@ export function keepsRehearsal({ clone }: Stack, latest: KeptDeployment | undefi
   const { since, state } = latest.status;
   if (!hasOutcome(latest.status)) return true;
   return state === 'failed' && Math.abs(nowMs - (parseTimestamp(since) ?? 0)) < failedRehearsalStaysMs;
+}
+
+/**
+ * Names the database servers of a deployment that have data, but would be empty in its clone: a migration always passes
+ * there. Redis does not count, because it is mostly a cache.
+ */
+export function unsavedDatabases(tables: ClusterTables, { services, stack }: KeptDeployment): string[] {
+  const stored = [...tables.services.values()].flatMap(({ record }) => (record.stack === stack ? record : []));
+  const attached = stored.flatMap(requestedDatabasesOf).map(({ server }) => server);
+  const own = [...servicesIn(services).values()].filter(({ run }) => (kindOfImage(run) ?? 'redis') !== 'redis');
+  const saved = partsOf(tables, stack).map(({ service }) => service);
+  return [...new Set([...own.map(({ name }) => name), ...attached])].filter(
+    (name) => tables.volumes.get(name)?.size && !saved.includes(name),
+  );
 }
 
 export type Verdict =

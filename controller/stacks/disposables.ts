@@ -8,11 +8,12 @@ import type { GitSource, Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { oncePer } from '#model/core/once-per.ts';
-import type { PullRequest } from '#model/stacks/git.ts';
+import type { GitRemote, PullRequest } from '#model/stacks/git.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { createPreview, deleteDisposable } from '#ops/stacks/disposables.ts';
-import { listPullRequests } from '#ops/stacks/previews.ts';
+import { remoteOf } from '#ops/stacks/git-logins.ts';
+import { openRepository } from '#ops/stacks/repository.ts';
 import { mirroredHistory } from '#ops/store/mirrored-records.ts';
 import type { Principal } from '#plan/access/principal.ts';
 import { afterFailure, type Backoff } from '#plan/core/backoff.ts';
@@ -51,6 +52,8 @@ interface Task extends Pick<Work, 'action' | 'isFinal'> {
 interface Listing {
   open: PullRequest[];
   git: GitSource;
+  /** Kept, because each read of a secret is audited. */
+  remote: GitRemote;
   webhookAt: string | undefined;
   atMs: number;
 }
@@ -149,8 +152,9 @@ export class Disposables {
     const isFresh = listing && listing.webhookAt === webhookAt && clock.monotonic() < listing.atMs + pollEveryMs;
     if (git.previews && !isFresh) {
       const run: Work['run'] = async (context) => {
-        const open = await listPullRequests(context, parent, git);
-        this.#listings.set(parent, { open, git, webhookAt, atMs: clock.monotonic() });
+        const remote = listing?.remote ?? (await remoteOf(context, parent, git));
+        const open = await (await openRepository(context, { stack: parent, remote })).listPullRequests();
+        this.#listings.set(parent, { open, git, remote, webhookAt, atMs: clock.monotonic() });
       };
       work.push({ name: `${parent}/pulls`, action: 'list the pull requests', parent, run });
     }

@@ -1069,10 +1069,29 @@ test('a preview follows its pull request with no secret or role of its parent, a
   assert.match(await until(async () => (await status())?.previews?.problem), /list the pull requests: the token has/);
   assert.ok(await readRecord(api, 'service', [`${preview}-web`]));
 
+  await until(async () => (await status(preview))?.poll);
+  git.failure = undefined;
+  await connect({ token: 'next-token' });
+  git.failure = new PhotonError('git_denied', 'the token has expired');
+  await until(() => git.requests.some((request) => request.stack === preview && request.remote.token === 'next-token'));
+
   git.failure = undefined;
   git.pullRequests.shift();
   await until(() => readRecord(api, 'service', ['shop-pr-6-web']));
   assert.equal(await readRecord(api, 'stack', [preview]), undefined);
   await ops.disconnectStack(admin, { stack });
   await until(async () => (await readRecords(api, 'stack')).length === 1);
+});
+
+test('the polls for pull requests write nothing, not even to the audit log', async (t) => {
+  const { admin, connect, git, open, revisions, until, attemptOf } = await bed(t);
+  const { commit } = await open();
+  await connect({ token: 'token-of-shop' });
+  await ops.setPreviews(admin, { stack, state: 'on' });
+  await attemptOf(commit);
+  const listings = () => git.requests.filter(({ type }) => type === 'pull_requests').length;
+  await until(() => listings() >= 3);
+  const before = await revisions();
+  await until(() => listings() >= 5);
+  assert.deepEqual(await revisions(), before);
 });

@@ -270,6 +270,8 @@ class Following {
       const error = asPhotonError(thrown);
       const failure = { code: error.code, message: plainText(error.explain(), maxMessageLength), request };
       this.#lastPoll = undefined;
+      // The parent of a preview may have another token by now.
+      if (error.code === 'git_denied') this.#remote = undefined;
       await save((status) => ({ ...status, poll: afterTrouble(status.poll, failure, clock.now()) }));
       throw error;
     }

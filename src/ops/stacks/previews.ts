@@ -63,7 +63,7 @@ export async function setPreviews(
 }
 
 /** Lists the open pull requests of a stack's repository, except those of forks. Throws as `Repository`. */
-export async function listPullRequests(context: StackContext, stack: string, git: GitSource): Promise<PullRequest[]> {
+async function listPullRequests(context: StackContext, stack: string, git: GitSource): Promise<PullRequest[]> {
   const remote = await remoteOf(context, stack, git);
   return (await openRepository(context, { stack, remote })).listPullRequests();
 }

@@ -61,7 +61,6 @@ async function deploy(settings: Settings, ...flags: string[]): Promise<{ code: n
     wait,
     ...flags,
   ]);
-  console.log(stdout + stderr);
   return { code, text: stdout + stderr };
 }
 
@@ -109,7 +108,6 @@ test('an update is undone with its data, and the writes since are named and kept
   assert.equal(await inWeb('echo $VERSION'), '2');
 
   const output = await on.ctl('stack', 'rollback', 'shop', '--with-data', '--yes');
-  console.log(output);
   assert.equal(await inWeb('echo $VERSION $(ls /files) $(cat /cache/entry)'), '1 v1 new');
   assert.equal(await notes(), 'first\nsecond');
 

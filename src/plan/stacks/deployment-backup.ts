@@ -90,7 +90,7 @@ function isBroken({ instances, services }: ClusterTables, { service: name, slot 
 function failureOf(backup: WholeBackup, { origin, stack }: Deployment): StatusChange {
   const setting = 'set x-photoncloud.backup.before_update: false in the compose file';
   const without = origin.type === 'commit' ? setting : `add --no-backup, or ${setting}`;
-  const advice = advise`fix that, test it with ${commandFor('runBackup', { slots: stack })}, and deploy again. To deploy without a backup, ${without}`;
+  const advice = advise`deploy again once this works: ${commandFor('runBackup', { slots: stack })}. To deploy without a backup, ${without}`;
   return {
     state: 'rolling_back',
     failure: { message: `could not back up the stack first: ${whyIncomplete(backup)}` },

@@ -14,7 +14,8 @@ import {
   wait,
 } from '#e2e/machines/databases.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
-import { readRecord } from '#testing/records.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { readRecord, readStore } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 
 let cluster: InstalledCluster;
@@ -73,6 +74,12 @@ async function write(stack: string, text: string): Promise<void> {
 
 const dataWith = (text: string): string[] => [text, text, text, 'sesame', text, text];
 
+async function virtualAddressOf(service: string): Promise<string> {
+  const texts = [...(await readStore(cluster, 'addresses/')).records.values()];
+  const records = texts.map((text) => JSON.parse(text) as ServiceAddress);
+  return records.find((record) => record.service === service && record.port === undefined)?.address ?? assert.fail();
+}
+
 /** Returns the ways on which the container of a service gets a response from the original, or from a mail server. */
 async function reachedBy(service: string): Promise<string[]> {
   const { first, net } = cluster;
@@ -89,7 +96,8 @@ async function reachedBy(service: string): Promise<string[]> {
   const ways = {
     name: get('http://shop-web:8080'),
     database: isPostgres('shop-db'),
-    server: isPostgres('main'),
+    // In the clone, the name `main` is that of its own server.
+    server: isPostgres(await virtualAddressOf('main')),
     container: isPostgres((await addressOf('shop-db')).trim()),
     route: get(`http://${first.ip}`),
     'published port': get(`http://${first.ip}:8081`),

@@ -111,7 +111,11 @@ test('no app of a clone runs before the data is there, even if that takes hours'
   );
 
   cluster.ends = ends;
-  assert.equal(cluster.status('staging-web')?.rollout?.state, 'paused');
+  assert.partialDeepStrictEqual(cluster.status('staging-mailer'), {
+    rollout: { state: 'paused' },
+    blocked: [{ reason: 'held_for_clone' }],
+  });
+  assert.doesNotMatch(JSON.stringify(cluster.status('staging-mailer')), /rollout_paused/);
   cluster.settle();
   assert.equal(['web', 'db', 'mailer'].flatMap((name) => cluster.running(`staging-${name}`)).length, 3);
 });

@@ -10,6 +10,7 @@ import type { ManagedService } from './managed-service.ts';
 import { risksOf } from './risks.ts';
 import { withUnverified } from './verify.ts';
 import { imageToRun } from '#plan/images/reference.ts';
+import { awaitsCloneData } from '#plan/volumes/holds.ts';
 
 /** Returns the status of the service. Also adds what blocks it, and its timers, to the plan. */
 export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[]): ServiceReport {
@@ -85,8 +86,11 @@ function differentImages(images: readonly RunningImage[]): ReportedCondition {
 }
 
 /** Returns what a paused rollout waits for: its image, the promotion of its canaries, or `rollout resume`. */
-function pausedRollout({ decision, imageWait, service }: ManagedService): BlockedSlot[] {
+function pausedRollout({ context, decision, imageWait, service }: ManagedService): BlockedSlot[] {
   if (imageWait) return [imageWait];
+  // Each slot of such a clone reports its hold.
+  if (awaitsCloneData(context.snapshot.tables, service)) return [];
+
   const { canary, from_revision: previous, revision, state } = decision.rollout;
   if (canary?.ready_at !== undefined) return [explain('canary_waiting', { service: service.name, revision, previous })];
   return state === 'paused' ? [explain('rollout_paused', { service: service.name, revision, previous })] : [];

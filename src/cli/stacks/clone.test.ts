@@ -31,7 +31,8 @@ async function shop(t: Test, text = compose) {
   await project.deploy({ 'compose.yaml': text, 'conf/site': 'listen 80' }, '--allow-host-access');
 
   const putData = (service: string, source: string) => {
-    (project.agents.nodes['a']!.volumes ??= []).push({ source, is_own: true });
+    const node = project.agents.nodes['a'] ?? assert.fail();
+    node.volumes = [...(node.volumes ?? []), { source, is_own: true }];
     const volume = { service, slot: '0', node_id: 'a', sources: [source], created_at };
     return putAs(context, keyOf('demo', 'volume', service, '0'), volume);
   };

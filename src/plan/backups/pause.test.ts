@@ -177,6 +177,18 @@ test('a pause is shorter than the timeout of the requests that it holds', () => 
   assert.equal(cluster.orders('pause')[0]?.pause?.limit_s, 4);
 });
 
+test('a cluster of other software, or a replicated server with several volumes, is not paused either', () => {
+  const members = (image: string, targets: string[]): Record<string, Partial<Service>> => {
+    const volumesOf = (name: string) => targets.map((target, at) => ({ source: `shop_${name}${at}`, target }));
+    return Object.fromEntries(['a', 'b'].map((name) => [name, { run: { image, volumes: volumesOf(name) } }]));
+  };
+  for (const services of [members('spilo-17:4', ['/home/postgres/pgdata']), members('neo4j:5', ['/data', '/logs'])])
+    assert.match(new Cluster(services).request().record.why_apart ?? '', /shop-a has no dump, and is replicated/);
+
+  const withEtcd = new Cluster(members('coreos/etcd:v3.6', [])).request().step().step();
+  assert.deepEqual(withEtcd.pausedServices(), ['shop-web', 'shop-worker']);
+});
+
 test('new tasks of the stack wait only during the pause', () => {
   const cluster = new Cluster({ cron: { kind: 'job', ports: {}, protocol: 'tcp' } }).request().step();
   const isHeld = () => holdOn({ holds: holdsOf(cluster.tables) }, { service: 'shop-cron', job: true }) !== undefined;

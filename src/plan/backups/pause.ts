@@ -17,7 +17,7 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { holdsDatabase, isDatabaseServer, runsDatabase } from '#plan/volumes/database-detection.ts';
+import { holdsDatabase, isDatabaseServer, mayFormCluster, runsDatabase } from '#plan/volumes/database-detection.ts';
 import { holdOfBackup, holdOn } from '#plan/volumes/holds.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { deploymentPatienceMs, obstacleOfPart, requestPatienceMs } from './schedule.ts';
@@ -47,7 +47,7 @@ function isDumped(tables: ClusterTables, service: Service): boolean {
 /** Checks whether a pause would affect the peers of a service, or the clients of another stack. */
 function mustRun(tables: ClusterTables, service: Service): boolean {
   if (replicatedVolumeOf(service.run) || service.metadata?.[marker] === 'server') return true;
-  if (!isServer(tables, service)) return false;
+  if (!isServer(tables, service) && !mayFormCluster(service.run)) return false;
   const members = entriesOf(tables.assignments).filter(
     ({ record }) => !record.job && record.stack === service.stack && record.run?.image === service.run?.image,
   );

@@ -88,6 +88,16 @@ export function isDatabaseServer({ kind, run }: Pick<Service, 'kind' | 'run'>): 
   );
 }
 
+/** Other software whose members replace one that is silent, by the last part of the image's name. */
+const clusterImages =
+  /(^|\/)(consul|elasticsearch|etcd|kafka|nats|opensearch|patroni|rabbitmq|redpanda|spilo(-\d+)?|timescaledb-ha|zookeeper)$/;
+
+/** Checks whether several instances of an image may be the members of one cluster. */
+export function mayFormCluster({ image = '' }: Pick<Run, 'image'> = {}): boolean {
+  const { path } = referenceOf(image);
+  return otherServers.test(path) || clusterImages.test(path);
+}
+
 /** Checks whether the record of a service shows that it is a database server. */
 export function holdsDatabase({ backup, kind, run }: Pick<Service, 'backup' | 'kind' | 'run'>): boolean {
   if (!run || kind === 'job') return false;

@@ -189,6 +189,18 @@ test('a cluster of other software, or a replicated server with several volumes, 
   assert.deepEqual(withEtcd.pausedServices(), ['shop-web', 'shop-worker']);
 });
 
+test('a service of another stack is paused only if it writes to a volume of the backup', () => {
+  const cluster = new Cluster();
+  for (const name of ['other-reader', 'other-writer']) {
+    const volumes = [{ source: 'shop_files', target: '/data', read_only: name === 'other-reader' }];
+    cluster.put('service', serviceOf(name, { ...on('n1'), stack: 'other', run: { image: 'app:1', volumes } }));
+  }
+  cluster.settle();
+
+  assert.equal(cluster.instances('other-reader').length, 1);
+  assert.deepEqual(cluster.request().step().step().pausedServices(), ['other-writer', 'shop-web', 'shop-worker']);
+});
+
 test('new tasks of the stack wait only during the pause', () => {
   const cluster = new Cluster({ cron: { kind: 'job', ports: {}, protocol: 'tcp' } }).request().step();
   const isHeld = () => holdOn({ holds: holdsOf(cluster.tables) }, { service: 'shop-cron', job: true }) !== undefined;

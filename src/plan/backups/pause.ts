@@ -10,7 +10,7 @@ import { timestamp } from '#model/core/time.ts';
 import { marker } from '#model/databases/marker.ts';
 import { trafficSettingsOf } from '#model/network/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
-import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { dataVolumes, replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
@@ -54,12 +54,14 @@ function mustRun(tables: ClusterTables, service: Service): boolean {
   return members.length > 1;
 }
 
-/** Returns the instances to pause: those of the stack and all other consumers of its volumes, except database servers. */
+/** Returns the instances to pause: those of the stack and all others that write to its volumes, except database servers. */
 function writersOf(tables: ClusterTables, { parts = [], stack }: StackBackup): Assignment[] {
   const holds = parts.flatMap(({ service, slot, sources }) => {
     const node = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
     return node === undefined ? [] : holdOfBackup({ node_id: node, service, slot: String(slot), sources });
   });
+  const writesData = (assignment: Assignment): boolean =>
+    holdOn({ holds }, { ...assignment, run: { volumes: dataVolumes(assignment.run) } }) !== undefined;
   const keepsRunning = (name: string): boolean => {
     const service = tables.services.get(name)?.record;
     if (!service) return false;
@@ -69,7 +71,7 @@ function writersOf(tables: ClusterTables, { parts = [], stack }: StackBackup): A
 
   return entriesOf(tables.assignments)
     .map(({ record }) => record)
-    .filter((assignment) => assignment.managed && (assignment.stack === stack || holdOn({ holds }, assignment)))
+    .filter((assignment) => assignment.managed && (assignment.stack === stack || writesData(assignment)))
     .filter(({ instance_id: id, service }) => tables.instances.get(service)?.get(id)?.record.state !== 'gone')
     .filter(({ service }) => !keepsRunning(service))
     .sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1));

@@ -173,8 +173,10 @@ test('if no pause can give one instant, nothing is paused, and the backup says w
 });
 
 test('a pause is shorter than the timeout of the requests that it holds', () => {
-  const cluster = new Cluster({ web: { traffic: { timeout_ms: 8000 } } }).request().step().step();
-  assert.equal(cluster.orders('pause')[0]?.pause?.limit_s, 4);
+  for (const traffic of [{ timeout_ms: 8000 }, { try_timeout_ms: 8000 }]) {
+    const cluster = new Cluster({ web: { traffic } }).request().step().step();
+    assert.equal(cluster.orders('pause')[0]?.pause?.limit_s, 4);
+  }
 });
 
 test('a cluster of other software, or a replicated server with several volumes, is not paused either', () => {

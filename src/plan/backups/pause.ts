@@ -104,7 +104,8 @@ function whyNoPause(context: PlanContext, record: StackBackup): string | undefin
 
 /** Returns the longest pause, in seconds, during which no request to these instances times out. */
 function limitOf({ services }: ClusterTables, writers: readonly Assignment[]): number {
-  const timeoutsMs = writers.map(({ service }) => trafficSettingsOf(services.get(service)?.record ?? {}).timeout_ms);
+  const settings = writers.map(({ service }) => trafficSettingsOf(services.get(service)?.record ?? {}));
+  const timeoutsMs = settings.flatMap((traffic) => [traffic.timeout_ms, traffic.try_timeout_ms]);
   return Math.max(1, Math.floor(Math.min(maxPauseS, ...timeoutsMs.map((ms) => ms / 2000))));
 }
 

@@ -203,6 +203,15 @@ test('a service of another stack is paused only if it writes to a volume of the 
   assert.deepEqual(cluster.request().step().step().pausedServices(), ['other-writer', 'shop-web', 'shop-worker']);
 });
 
+test('if a server gets its dump back during the first pass, its changing files do not count as paused', () => {
+  const cluster = new Cluster({ db: { backup: { dump: [] } } }).request().step();
+  cluster.put('service', serviceOf('shop-db', { run: db, ...on('n1') }));
+  cluster.settle();
+
+  assert.deepEqual(cluster.step().steps(), ['n1:resume']);
+  assert.equal(cluster.step().save().outcome(), 'shop-db has changed since the backup began');
+});
+
 test('new tasks of the stack wait only during the pause', () => {
   const cluster = new Cluster({ cron: { kind: 'job', ports: {}, protocol: 'tcp' } }).request().step();
   const isHeld = () => holdOn({ holds: holdsOf(cluster.tables) }, { service: 'shop-cron', job: true }) !== undefined;

@@ -228,6 +228,14 @@ function freeze(pausing: Pausing): void {
   const problem = whyNoPause(context, entry.record);
   if (problem !== undefined) return resume(pausing, problem);
 
+  // A part would save the files of a server that keeps running, or dump one that is frozen.
+  const parts = orders.flatMap(({ record }) => record.pause?.parts ?? []);
+  const changed = parts.find(({ saves, service: name }) => {
+    const service = tables.services.get(name)?.record;
+    return !service || isDumped(tables, service) !== (saves === 'dump');
+  });
+  if (changed) return resume(pausing, `${changed.service} has changed since the backup began`);
+
   const writers = writersOf(tables, entry.record);
   const nodes = new Set([...orders.map(({ record }) => record), ...writers].map(({ node_id: node }) => node));
   const step = nodes.size === 1 ? 'final' : 'pause';

@@ -677,6 +677,7 @@ export class DockerEngine implements ContainerEngine {
     // Only an app relabels its files for SELinux: a container beside it would take the app's private files from it.
     const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies, () => this.#mounts.relabel(found));
     await (isAttached(found) ? this.held.hold(id, start) : start());
+    this.freezer.noteStart(labelsOf(found.Config.Labels).instance);
   }
 
   /**

@@ -24,6 +24,8 @@ const cgroupRoot = '/sys/fs/cgroup';
 const pollMs = 2;
 /** A process freezes once its system call has ended, which a slow disk delays. */
 const freezeTimeoutMs = 5000;
+/** Longer than any pause. */
+const startMemoryMs = 600_000;
 
 const nameOf = ({ instance, service }: Unit['labels']): string => instanceName({ service, instance_id: instance });
 
@@ -50,9 +52,18 @@ export class CgroupFreezer implements Freezer {
   readonly #options: FreezerOptions;
   /** By the name of an instance: when it was last thawed, in ms since 1970; infinite while it is frozen. */
   readonly #thawedAtMs = new Map<string, number>();
+  /** By the id of an instance: its last start, by the monotonic clock. */
+  readonly #startedAtMs = new Map<string, number>();
 
   constructor(options: FreezerOptions) {
     this.#options = options;
+  }
+
+  /** Records that a container has started. A short task may be gone again when the pause ends. */
+  noteStart(instance: string): void {
+    const nowMs = this.#options.clock.monotonic();
+    for (const [id, atMs] of this.#startedAtMs) if (nowMs - atMs > startMemoryMs) this.#startedAtMs.delete(id);
+    this.#startedAtMs.set(instance, nowMs);
   }
 
   wasFrozenSince(name: string, sinceMs: number): boolean {
@@ -70,6 +81,8 @@ export class CgroupFreezer implements Freezer {
   }
 
   async groupOf(instances: readonly string[]): Promise<UnitGroup> {
+    const sinceMs = this.#options.clock.monotonic();
+    const hasStarted = (id: string): boolean => (this.#startedAtMs.get(id) ?? -Infinity) >= sinceMs;
     const units = await this.#running(instances);
     const files = units.map(fileOf);
     const runsOf = (list: Unit[]): string => list.map(runKey).join();
@@ -81,7 +94,7 @@ export class CgroupFreezer implements Freezer {
       size: files.length,
       freeze: () => this.#freeze(units, files),
       thaw: () => this.#thaw(units, files),
-      hasChanged: async () => runsOf(await this.#running(instances)) !== runsOf(units),
+      hasChanged: async () => instances.some(hasStarted) || runsOf(await this.#running(instances)) !== runsOf(units),
       mapsFilesOn: (devices) => mapsFilesOn(units, devices),
     };
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isFrequent, withFrequentDefaults } from './frequent.ts';
-import { frequentCluster, type StackCluster } from './testing/stack-cluster.ts';
+import { frequentCluster, shopService, type StackCluster } from './testing/stack-cluster.ts';
 
 function waitMinutes(cluster: StackCluster, minutes: number): void {
   for (let minute = 0; minute < minutes; minute++) cluster.wait(60);
@@ -58,19 +58,18 @@ test('backups of each minute keep one of each hour, are pruned in batches, and a
 });
 
 test('the daily verification checks all parts of one backup, although newer ones are made meanwhile', () => {
-  const cluster = frequentCluster();
-  const verified = new Set<string | undefined>();
-  cluster.ends = ({ app, snapshot, task }) => {
+  const cluster = frequentCluster(['db', 'files', 'web'].map((name) => shopService(name)));
+  const runs = new Map<string, string | undefined>();
+  const startedMs = new Map<string, number>();
+  cluster.ends = ({ app, order_id: id, snapshot, task }) => {
     if (task !== 'verify') return 'done';
-    verified.add(cluster.snapshotsOf(app?.service ?? '').find(({ id }) => id === snapshot)?.run);
-    return undefined;
+    const service = app?.service ?? '';
+    runs.set(service, cluster.snapshotsOf(service).find((candidate) => candidate.id === snapshot)?.run);
+    return cluster.nowMs - startedMs.getOrInsert(id, cluster.nowMs) > 90_000 ? 'done' : undefined;
   };
   cluster.wait(86_400);
-  waitMinutes(cluster, 2);
-  const record = cluster.ends;
-  cluster.ends = (order) => record(order) ?? 'done';
-  waitMinutes(cluster, 2);
-  assert.equal(verified.size, 1);
+  waitMinutes(cluster, 8);
+  assert.deepEqual([runs.size, new Set(runs.values()).size], [3, 1]);
 });
 
 test('frequent backups continue within minutes after a long outage of their target', () => {

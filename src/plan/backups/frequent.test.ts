@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isFrequent, withFrequentDefaults } from './frequent.ts';
+import { spreadOf } from './stack-backups.ts';
 import { frequentCluster, shopService, type StackCluster } from './testing/stack-cluster.ts';
 
 function waitMinutes(cluster: StackCluster, minutes: number): void {
@@ -70,6 +71,18 @@ test('the daily verification checks all parts of one backup, although newer ones
   cluster.wait(86_400);
   waitMinutes(cluster, 8);
   assert.deepEqual([runs.size, new Set(runs.values()).size], [3, 1]);
+});
+
+test('a backup does not begin during the verification of one of its slots, so its parts stay close in time', () => {
+  const cluster = frequentCluster();
+  const dueMs = Date.parse(cluster.tables.backups.get('shop-web')?.get('0')?.record.verify_due_at ?? '');
+  cluster.wait((dueMs - cluster.nowMs) / 1000 - 120);
+  cluster.ends = ({ app, task }) => (task === 'verify' && app?.service === 'shop-web' ? undefined : 'done');
+  waitMinutes(cluster, 5);
+  cluster.ends = () => 'done';
+  waitMinutes(cluster, 1);
+  assert.ok(cluster.newest().isComplete && Date.parse(cluster.newest().at) > dueMs + 120_000);
+  assert.ok(cluster.backups().every((backup) => spreadOf(backup) < 30));
 });
 
 test('frequent backups continue within minutes after a long outage of their target', () => {

@@ -168,6 +168,8 @@ function planSlot(
   for (const { atMs } of nextAttempts)
     if (atMs > nowMs) context.blocked.push({ key, ...explain('schedule'), retryAt: atMs });
   const due = nextAttempts.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
+  // A frequent backup is almost always due, and its stack waits for the verifications.
+  if (isFrequent(subject.settings.schedule) && due.at(-1)?.task === 'verify') due.reverse();
 
   const stored = { key, expect: entry?.modRevision ?? 0, record };
   if (run) {

@@ -10,6 +10,7 @@ import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
+import { isFrequent } from './frequent.ts';
 import { backupSettingsOf } from './settings.ts';
 import type { Subject } from './slot-data.ts';
 import { hasStackBackups, partsOf, requestStackBackup, runEntriesOf, stateOfPart } from './stack-backups.ts';
@@ -49,6 +50,15 @@ export function leaveToStack(context: PlanContext, { service: { stack }, setting
 
   // The other services of a new stack have no data yet.
   if (record.snapshots.length === 0 && isDeploying(tables, stack) && isRecent(record.created_at)) return true;
+
+  // A part would wait for the verification of its slot, and be that much younger than the others.
+  const awaitsVerification = ({ backup }: OwnSlot): boolean => {
+    const { obstacle, verify, verify_due_at: dueAt = '' } = backup ?? {};
+    const isDue = (parseTimestamp(dueAt) ?? Infinity) <= nowMs && isRecent(dueAt);
+    return isDue && obstacle === undefined && verify?.problem === undefined;
+  };
+  const others = slots.filter(({ service, slot }) => service !== record.service || String(slot) !== record.slot);
+  if (isFrequent(settings.schedule) && others.some(awaitsVerification)) return true;
 
   const stopsEarly = ({ backup, service, settings: { stops }, slot }: OwnSlot): boolean => {
     const isThisSlot = service === record.service && String(slot) === record.slot;

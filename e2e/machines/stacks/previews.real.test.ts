@@ -179,10 +179,8 @@ test('a commit with a built image is deployed after its rehearsal, whose clone i
   await repository.addWebhook(url, secret);
 
   assert.equal(code, 0, stdout + stderr);
-  assert.match(
-    await commands.ctl('stack', 'status', 'shop'),
-    /the rehearsal has verified (migrate, built|built, migrate)/,
-  );
+  // The builder can't read which volumes a local image declares, and that changes db.
+  assert.match(await commands.ctl('stack', 'status', 'shop'), /the rehearsal has verified built, db, migrate$/m);
   assert.equal(await columns(), 'email\nnote');
   await untilDeleted('shop-rehearsal');
 });

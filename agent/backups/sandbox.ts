@@ -25,7 +25,7 @@ export interface OpenVolume {
 /** A directory, and where a program sees it. */
 export interface Shown {
   path: string;
-  open<T>(use: (copy: OpenCopy) => Promise<T>): Promise<T | undefined>;
+  open: <T>(use: (copy: OpenCopy) => Promise<T>) => Promise<T | undefined>;
 }
 
 /** Opens all these directories, and calls `use` while they are open. Throws `process_failed` if one is missing. */

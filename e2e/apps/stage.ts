@@ -29,7 +29,7 @@ export interface Project {
   /** Of the images in the registry, by name. */
   digests: Map<string, string>;
   /** Runs photoncloud-ctl in `projectDir`, and returns its output. Rejects unless it exits with 0. */
-  ctl(...args: string[]): Promise<string>;
+  ctl: (...args: string[]) => Promise<string>;
 }
 
 export interface Stage extends Project {

@@ -18,7 +18,7 @@ export interface OrderRun {
    */
   signal: AbortSignal;
   /** Replaces the progress. It may be called often: the agent writes it every two seconds. */
-  report(progress: Progress): void;
+  report: (progress: Progress) => void;
 }
 
 export interface OrderHandler {

@@ -16,7 +16,7 @@ services:
       - data:/data
     # Each pause meets this check, and one failure makes the container unhealthy.
     healthcheck:
-      test: [CMD, 'true']
+      test: [CMD, "true"]
       interval: 1s
       retries: 1
     x-photoncloud:
@@ -39,4 +39,4 @@ volumes:
   data:
   db:
 x-photoncloud:
-  backup: { pause: true, verify: '@yearly' }
+  backup: { pause: true, verify: "@yearly" }

@@ -14,7 +14,7 @@ export interface Engine {
   isSingle?: true;
   /** A user has only one password, so a rotation alternates between two users. */
   hasTwoUsers?: true;
-  dataPath(major: number): string;
+  dataPath: (major: number) => string;
   settings?: Pick<Run, 'command' | 'shm_bytes'>;
   /** Starts the server, and initializes an empty volume first. */
   start: string;

@@ -9,7 +9,7 @@ import { explainMove, movesOf } from '#plan/volumes/move-record.ts';
 const recovering = { recover: { max_age_s: 300 }, disconnect: { stop_after_s: 30 } };
 
 /** Creates the stack with its database on n0, and its files on `filesOn`. Its backups are at a remote target. */
-function shop({ filesOn = 'n0', web = recovering as Partial<Service> } = {}): StackCluster {
+function shop({ filesOn = 'n0', web = recovering }: { filesOn?: string; web?: Partial<Service> } = {}): StackCluster {
   const cluster = frequentCluster([shopService('db', recovering)]);
   if (filesOn !== 'n0') cluster.addNode(filesOn, { api_port: 9102 });
   const first = cluster.node('n0') ?? assert.fail();
@@ -33,7 +33,7 @@ const blocked = (cluster: StackCluster): string => cluster.status('shop-db')?.bl
 const restoredOf = (cluster: StackCluster) =>
   moves(cluster)
     .flatMap(({ phase, restore }) => (restore?.parts ?? []).map(({ service, snapshot }) => [service, snapshot, phase]))
-    .sort();
+    .sort((a, b) => a.join().localeCompare(b.join()));
 
 for (const filesOn of ['n0', 'n1'])
   test(`with its files on ${filesOn}, a stack is restored from its newest whole backup, and not from a newer part`, () => {

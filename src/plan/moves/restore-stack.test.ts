@@ -72,9 +72,9 @@ test('a restore stops nothing until all parts are copied, and starts nothing unt
   assert.deepEqual(
     cluster
       .orders()
-      .map(({ snapshot }) => snapshot)
+      .map(({ snapshot }) => String(snapshot))
       .sort(),
-    backup.parts.map(({ snapshot }) => snapshot?.id).sort(),
+    backup.parts.map(({ snapshot }) => snapshot?.id ?? 'none').sort(),
   );
 
   cluster.ends = ({ app, step }) => (app?.service === 'shop-db' && step === 'commit' ? undefined : 'done');

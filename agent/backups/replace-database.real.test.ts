@@ -179,6 +179,21 @@ for (const image of ['postgres', 'mariadb'] as const)
       assert.equal(await server.query('app_shop_db', items), '1TEA\n2MILK');
     });
 
+    if (image === 'mariadb')
+      await t.test('a hostile dump reads no file, and leaves nothing that runs with more rights', async () => {
+        for (const [statement, refusal] of [
+          ["LOAD DATA LOCAL INFILE '/proc/self/environ' INTO TABLE orders (item)", /ERROR 4166/],
+          ["CREATE TABLE before_hostile.photoncloud_definitions SELECT 'DO 1' statements", /CREATE command denied/],
+          ['CREATE EVENT later ON SCHEDULE EVERY 1 SECOND DO DO 1', /Access denied/],
+        ] as const) {
+          const hostile = await server.dump();
+          const part = await findPart('mysql', 'app_shop_db', (file) => readFile(join(hostile, file), 'utf8'));
+          await appendFile(join(hostile, part?.files[0] ?? assert.fail()), `${statement};\n`);
+          assert.match((await server.replace(hostile, 'app_shop_db', 'app_shop_db', 'before_hostile')).stderr, refusal);
+        }
+        assert.doesNotMatch(await server.query('app_shop_db', 'SHOW DATABASES', 'admin'), /before_/);
+      });
+
     await t.test('in place, the previous data and the other databases stay, even after a repetition', async () => {
       for (let run = 0; run < 2; run++) await must(server.replace(dump, 'app_shop_db', 'app_shop_db'));
       const statements = `${order('rice')} CREATE TABLE later (id int); ${items}`;

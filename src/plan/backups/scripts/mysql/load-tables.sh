@@ -28,7 +28,7 @@ tables() {
 
   { [ ! -s "$grants" ] || administer <"$grants"; } && (
     user=photoncloud_load$number
-    sql
+    sql --local-infile=0
   ) ||
     {
       code=1

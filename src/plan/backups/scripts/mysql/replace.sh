@@ -36,7 +36,7 @@ execute() {
     sql --default-character-set=utf8mb4 --database="$database" <statements
 }
 
-is_kept() { [ "$(sql --database="$kept" -e "SHOW TABLES LIKE '$1'")" ]; }
+is_kept() { [ "$(as_owner sql -e "SELECT 1 FROM information_schema.tables WHERE table_schema = '$kept' AND table_name = '$1'")" ]; }
 
 # A default keeps the name of its sequence's database through a rename, so it gets the final one. Until the exchange,
 # a placeholder there may serve as the sequence.
@@ -45,7 +45,7 @@ load_tables() {
   { sed -e "/^CREATE DATABASE /s/$from/$staging/" -e "s/^USE $from;\$/USE $staging;/" \
     -e "/^  $quote/s/val($from\\./val($to./g" \
     -e "s/^CREATE SEQUENCE \\($quote.*$quote\\) start with .*/CREATE SEQUENCE IF NOT EXISTS $to.\\1; &/" \
-    "$dump/$entry.tables.sql" || echo 'the dump is unreadable;'; } | sql --skip-print-query-on-error
+    "$dump/$entry.tables.sql" || echo 'the dump is unreadable;'; } | sql --local-infile=0 --skip-print-query-on-error
   sql --database=$staging -e 'CREATE TABLE photoncloud_restored (unused int)'
 }
 
@@ -102,10 +102,11 @@ without_app() {
 
 end_sessions $staging
 administer "DROP USER IF EXISTS $loader" "CREATE USER $loader IDENTIFIED BY '$password'" \
-  "CREATE DATABASE IF NOT EXISTS \"$database\"" "CREATE DATABASE IF NOT EXISTS \"$kept\""
+  "CREATE DATABASE IF NOT EXISTS \"$database\""
 trap clean_up EXIT
+# The dump must leave nothing that runs once the loader has more rights: no event, and no statements in `$kept`.
 grant ALL $staging
-grant ALL "$kept"
+administer "REVOKE EVENT ON $pattern.* FROM $loader"
 grant 'CREATE, SELECT, INSERT' "$database"
 user=$staging MYSQL_PWD=$password
 
@@ -114,8 +115,10 @@ if ! is_kept photoncloud_restored; then
   load_tables
 fi
 
-# Views and programs keep their definers.
+administer "CREATE DATABASE IF NOT EXISTS \"$kept\""
+grant ALL "$kept"
 grant ALL "$database"
+# Views and programs keep their definers.
 administer "GRANT SET USER ON *.* TO $loader"
 
 if ! is_kept photoncloud_restored; then

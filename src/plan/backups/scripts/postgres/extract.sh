@@ -7,10 +7,9 @@
 : "${original:?}" "${database:?}"
 
 has_clients=''
-! trusts "$database" || trusted=$original
 . ./load-databases.sh
 [ -z "$failures" ] || {
-  echo "$failures$(advice)" >&2
+  echo "$failures" >&2
   exit 1
 }
 rm "$dump"/*

@@ -98,6 +98,21 @@ test('a failure on the surviving node replaces nothing, and is retried after a p
   assert.equal(cluster.tables.volumes.get('shop-db')?.get('0')?.record.node_id, 'n0');
 });
 
+test('a restore that starts late does not undo the writes on a surviving node', () => {
+  for (const filesOn of ['n0', 'n1']) {
+    const cluster = shop({ filesOn });
+    const nodes = ['n1', 'n8', 'n9'].flatMap((id) => cluster.node(id) ?? []);
+    for (const node of nodes) cluster.put('node', { ...node, intent: 'cordoned' });
+    lose(cluster);
+    cluster.wait(7200);
+    for (const node of nodes) cluster.put('node', node);
+    cluster.wait(60);
+
+    assert.equal(moves(cluster).length, filesOn === 'n0' ? 2 : 0);
+    if (filesOn === 'n1') assert.match(blocked(cluster), /would also undo the writes of shop-web\/0 in the 2h/);
+  }
+});
+
 const lossOf = (cluster: StackCluster): string =>
   dataLossesOf(cluster.snapshot())
     .map(({ finding }) => `${finding.result}: ${finding.message}`)

@@ -14,7 +14,7 @@ import { sourcesOf } from '#plan/backups/slot-data.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { haveFences, isFenced, isPastStop, lostSinceOf } from '#plan/nodes/disconnect.ts';
+import { haveFences, isFenced, isPastStop, lostSinceOf, stoppedAfterS } from '#plan/nodes/disconnect.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
@@ -28,6 +28,8 @@ import { movesWith } from './together.ts';
 
 /** A machine that reboots, or a link that is busy, misses single attempts. */
 const minSilenceMs = 10_000;
+/** Leaves time for several attempts to restore a stack. */
+const maxDelayMs = 900_000;
 const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
 
 /**
@@ -167,10 +169,32 @@ function whyNotNow(context: PlanContext, moves: readonly Move[], lost: readonly 
     ...moves.map((move) => whyTooOld(context, move, lostMs)),
     ...lost.map((group) => whyMayRun(snapshot.tables, group)),
     ...lost.map((group) => whyNotRepeated(context, group)),
+    whyTooLate(context, moves, lost, lostMs),
     nodes.massLoss ? 'many nodes are lost at once' : undefined,
     ...lost.map((group) => whyNotStopped(context, group)),
   ];
   return problems.find((problem) => problem !== undefined);
+}
+
+/**
+ * Returns why it is too late to replace data on a surviving node, or undefined. Its service has kept running since the
+ * loss, and `recover.max_age_s` does not count those writes.
+ */
+function whyTooLate(
+  { snapshot: { nowMs, tables } }: PlanContext,
+  moves: readonly Move[],
+  lost: readonly Group[],
+  lostMs: number,
+): string | undefined {
+  const surviving = moves.find(({ restore }) => !restore?.is_source_off);
+  const waitsS = lost
+    .flatMap(({ assignments }) => assignments)
+    .flatMap((assignment) => [
+      stoppedAfterS(assignment),
+      tables.services.get(assignment.service)?.record.disconnect?.replace_after_s ?? 0,
+    ]);
+  if (!surviving || nowMs <= lostMs + 1000 * Math.max(0, ...waitsS) + maxDelayMs) return undefined;
+  return `a restore of the stack would also undo the writes of ${slotName(surviving)} in the ${age(nowMs - lostMs)} since the loss`;
 }
 
 /** Returns the restores of a group that have ended since its node was lost, with those of its stack's other groups. */

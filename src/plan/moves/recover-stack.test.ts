@@ -122,7 +122,7 @@ const hasDataPoint = (cluster: StackCluster): boolean =>
 
 test('doctor counts the loss from the newest whole backup, and passes only while recover would restore it', () => {
   const cluster = shop();
-  const savedMs = Date.parse(cluster.newest().at);
+  const savedMs = Date.parse(cluster.newest().record.started_at ?? '');
   cluster.ends = ({ app }) => (app?.service === 'shop-web' ? 'failed' : 'done');
   cluster.wait(90);
   const lost = `${Math.floor((cluster.nowMs - savedMs) / 1000)}s`;
@@ -161,4 +161,28 @@ test('doctor names what would keep an app from being restored', () => {
     lossOf(cluster),
     /^warn: .* or all its data unless the directory of the target far is on another machine$/,
   );
+});
+
+test('doctor does not promise a restore if the machine with the data has the only controller', () => {
+  const cluster = shop();
+  const addController = (id: string, node: string): void => {
+    const api = [`https://${cluster.node(node)?.ip}:8443`];
+    const unused = { ca_ids: [], endpoints: [], master_key_ids: [], node_addresses: [], version: '3.0.0' };
+    cluster.put('controller', { ...unused, controller_id: id, api }, id);
+  };
+  addController('a', 'n0');
+  assert.match(lossOf(cluster), /^warn: .* n0 also has the only controller$/);
+  addController('b', 'n8');
+  assert.match(lossOf(cluster), /^pass: /);
+});
+
+test('doctor counts the loss from the beginning of a slow dump', () => {
+  const cluster = shop();
+  cluster.ends = () => undefined;
+  cluster.wait(60);
+  cluster.wait(600);
+  const { backup_id: slow } = cluster.newest().record;
+  cluster.ends = () => (cluster.newest().record.backup_id === slow ? 'done' : undefined);
+  cluster.settle();
+  assert.match(lossOf(cluster), /the writes of the last 10m/);
 });

@@ -3,7 +3,7 @@
 // data. The age is that of its oldest part.
 import { adviceFields, advise, commandFor, type Advice } from '#model/core/advice.ts';
 import { age } from '#model/core/duration.ts';
-import type { Service, Volume } from '#model/core/generated.ts';
+import type { Controller, Service, Volume } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { requestedDatabasesOf } from '#model/databases/requests.ts';
 import { isMachineFile, replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -143,11 +143,15 @@ function savedOf(tables: ClusterTables, data: SlotData, whole: WholeBackup | und
   const point = pointAfterDump(tables, data.service.name);
   if (point) return { at: point.at, target: point.target.name };
 
-  const part = whole?.parts.find((candidate) => slotName(candidate) === nameOf(data) && !candidate.databases);
-  if (part) return data.sources.some((source) => part.sources.includes(source)) ? part.snapshot : undefined;
-
   const record = backupOf(tables, { service: data.service.name, slot: data.slot });
-  return record?.snapshots.find((snapshot) => isUsable(record, snapshot));
+  const part = whole?.parts.find((candidate) => slotName(candidate) === nameOf(data) && !candidate.databases);
+  if (part && !data.sources.some((source) => part.sources.includes(source))) return undefined;
+  const snapshot = part ? part.snapshot : record?.snapshots.find((candidate) => isUsable(record, candidate));
+  if (snapshot?.content !== 'dump') return snapshot;
+
+  // A dump has the data of its beginning, and its snapshot the time of its end.
+  const begunAt = snapshot.id === record?.snapshots[0]?.id ? record.saved_at : part && whole?.record.started_at;
+  return begunAt !== undefined && begunAt < snapshot.at ? { ...snapshot, at: begunAt } : snapshot;
 }
 
 /** Returns why `recover` would not restore a slot after the loss of its machine, now or just before its next backup. */
@@ -168,5 +172,14 @@ function whyNotRecovered({ isPartial, nowMs, schedules, tables }: Facts, data: S
   const machine = machineOf(tables, volume.node_id);
   const hasOtherMachine = tables.liveness.keys().some((node) => machineOf(tables, node) !== machine);
   if (!isPartial && !hasOtherMachine) return 'no other machine is up';
+  if (hasAllControllers(tables, volume.node_id)) return `${volume.node_id} also has the only controller`;
   return whyMayRun(tables, groupOfRestore(tables, { service: service.name, slot }, volume.node_id));
+}
+
+/** Checks whether each known controller has the address or the host name of a node. */
+function hasAllControllers({ controllers, nodes }: ClusterTables, id: string): boolean {
+  const ip = nodes.get(id)?.record.ip;
+  const isThere = ({ api, name }: Controller): boolean =>
+    name?.split(':')[0] === id || api.some((url) => URL.parse(url)?.hostname === ip);
+  return controllers.size > 0 && controllers.values().every(({ record }) => isThere(record));
 }

@@ -179,6 +179,20 @@ test('the restore of a deleted clone is cancelled, and leaves no record of data'
   assert.equal(cluster.tables.volumes.get('staging-db')?.size ?? 0, 0);
 });
 
+test('a deployment that lists a shared server among its services gets no volume of that server', () => {
+  const server = withData('main');
+  const cluster = new CloningCluster([appOf('shop', 'web'), server]);
+  const at = timestamp(cluster.nowMs);
+  const author = { uid: 'cccccccc', created_at: at, created_by: 'eve', roles: [{ role: 'deployer' as const }] };
+  const services = { main: JSON.stringify(server) };
+  cluster.put('deployment', { stack: 'shop', number: 1, ...author, origin: { type: 'files' }, services }, 'shop', '1');
+  const parts = [{ service: 'main', slot: 0, sources: ['data'], databases: ['web'] }];
+  cluster.putBackup({ ended_at: at, deployment: 1, parts });
+
+  cluster.clone([appOf('staging', 'main')]);
+  assert.deepEqual(cluster.restores, []);
+});
+
 test("the databases of a shared server are restored one by one into the clone's own server", () => {
   const serverOf = (names: Pick<Service, 'name' | 'stack'>): Service => {
     const { service } = newServer(names, 'postgres:17', {}) ?? assert.fail();

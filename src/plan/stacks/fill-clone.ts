@@ -103,6 +103,9 @@ function restoreVolumes(filling: Filling): Progress {
   const { tables } = filling.context.snapshot;
   const parts: RestorePart[] = [];
   for (const saved of filling.backup.parts) {
+    // A server has the databases of other stacks too, and a deployer can list it among the services of a deployment.
+    if (saved.databases) continue;
+
     const pair = filling.pairs.find(({ original }) => original.name === saved.service);
     if (!pair || !saved.snapshot) continue;
 

@@ -173,3 +173,14 @@ test("a deployer's deletion of a clone keeps its data", async (t) => {
   await expect(run(deployerOf(context), ['stack', 'delete', 'staging', '--yes']), 0, /staging_of_shop_data/);
   assert.deepEqual(agents.deleted, []);
 });
+
+test("a deployer's deletion of a clone without data removes the original's secrets, and frees the name", async (t) => {
+  const { context, ctl } = await shop(t, compose.replace('"data:/data", ', ''));
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0);
+  const remove = (...args: string[]) => run(deployerOf(context), ['stack', 'delete', 'staging', ...args]);
+  assert.match((await remove())[1], /delete its secrets, its history/);
+
+  assert.doesNotMatch(await expect(remove('--yes'), 0), /secrets stay/);
+  assert.deepEqual(await readRecords(context, 'secret', ['staging']), []);
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0);
+});

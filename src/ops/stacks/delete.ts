@@ -90,6 +90,8 @@ export async function* deleteStack(
   const secrets = await secretNames(context, stack);
   const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets);
   const deletesHistory = isComplete(records) && data.length === 0;
+  // Without its record, the next deployment would get the original's secrets, and no confinement.
+  if (deletesHistory && record?.clone) await deleteServiceSecrets(context, stack);
   const failure = deletesHistory ? await deleteHistory(context, stack, secrets) : undefined;
   if (failure && purge) records.push(failure);
   yield { type: 'deleted', records };
@@ -182,14 +184,18 @@ async function awaitUnused(context: SecretsContext, stack: string): Promise<void
 
 /** Deletes the secrets, the history and the record of a stack without services. Its logins for registries stay. */
 export async function deleteRemains(context: SecretsContext, stack: string): Promise<void> {
-  const secrets = await secretNames(context, stack);
-  await withSecrets(context, async (vault) => {
-    for (const id of secrets.map((name) => ({ scope: stack, name })).filter(isServiceSecret)) await vault.delete(id);
-  });
+  await deleteServiceSecrets(context, stack);
 
-  const { error } = (await deleteHistory(context, stack, secrets)) ?? {};
+  const { error } = (await deleteHistory(context, stack, await secretNames(context, stack))) ?? {};
   if (error)
     throw new PhotonError(error.code, `could not delete its history: ${error.message}`, { where: `stack ${stack}` });
+}
+
+async function deleteServiceSecrets(context: SecretsContext, stack: string): Promise<void> {
+  const ids = (await secretNames(context, stack)).map((name) => ({ scope: stack, name }));
+  await withSecrets(context, async (vault) => {
+    for (const id of ids.filter(isServiceSecret)) await vault.delete(id);
+  });
 }
 
 /** The facts of a stack that is about to be deleted. */
@@ -211,6 +217,7 @@ async function hasLeftovers(context: SecretsContext, stack: string): Promise<boo
 
 /** Names what is deleted with the record of a stack. */
 function describeHistory(record: Stack | undefined): string {
+  if (record?.clone) return 'its secrets, its history and its variables';
   return record?.variables ? `its history and the variables ${record.variables.names.join(', ')}` : 'its history';
 }
 
@@ -268,7 +275,7 @@ function* describeHistoryAndSecrets(
     yield { type: 'note', message: 'If you deploy it again, its labels for Traefik become routes without a question' };
 
   const userSecrets = secrets.filter((name) => !isOfDeployment(name) && !isHistoryOrVariablesSecret(stack)(name));
-  if (userSecrets.length > 0)
+  if (userSecrets.length > 0 && (hasData || !record?.clone))
     yield {
       type: 'note',
       message: `Its secrets stay, and are used if you deploy the stack again: ${userSecrets.join(', ')}`,

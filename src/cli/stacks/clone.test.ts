@@ -184,3 +184,13 @@ test("a deployer's deletion of a clone without data removes the original's secre
   assert.deepEqual(await readRecords(context, 'secret', ['staging']), []);
   await expect(ctl('stack', 'clone', 'shop', 'staging'), 0);
 });
+
+test("the deletion of a clone keeps another stack's data in a volume that is named after the clone", async (t) => {
+  const { agents, ctl, putData } = await shop(t);
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0);
+  await putData('staging-web', 'staging_of_shop_data');
+  await putData('blog-db', 'staging_posts');
+
+  await expect(ctl('stack', 'delete', 'staging', '--yes'), 0);
+  assert.deepEqual(agents.deleted, ['staging_of_shop_data on a']);
+});

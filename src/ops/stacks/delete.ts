@@ -144,8 +144,7 @@ export async function* deleteClone(
   if (!isComplete(records)) return records;
 
   await awaitUnused(context, stack);
-  const { rows } = await withAgents(context, (agents) => readVolumes(context, agents));
-  const volumes = [...new Set(rows.map(({ volume }) => volume))].filter((volume) => stackInName(volume) === stack);
+  const volumes = await readCloneVolumes(context, stack);
   for (const name of volumes) await deleteVolume(context, { name, confirm: true });
   if (volumes.length > 0)
     yield { type: 'note', message: `Deleted ${count(volumes.length, 'volume')}: ${volumes.join(', ')}` };
@@ -160,6 +159,16 @@ export async function* deleteClone(
   await deleteRemains(context, stack);
   yield { type: 'note', message: 'Deleted its secrets and its history' };
   return records;
+}
+
+/** Returns the volumes of a clone without services. Another stack may have taken such a name with `name:`. */
+async function readCloneVolumes(context: SecretsContext & AgentsContext, stack: string): Promise<string[]> {
+  const { rows } = await withAgents(context, (agents) => readVolumes(context, agents));
+  const ownSlots = (await readKeptData(context, stack, [])).slots.map(({ service, slot }) => `${service}/${slot}`);
+
+  const named = rows.filter(({ volume }) => stackInName(volume) === stack);
+  const foreign = named.filter(({ data_of: slots }) => slots.some((slot) => !ownSlots.includes(slot)));
+  return [...new Set(named.map(({ volume }) => volume)).difference(new Set(foreign.map(({ volume }) => volume)))];
 }
 
 /** Waits until no instance and no restore uses a volume of a stack. Throws `timeout`. */

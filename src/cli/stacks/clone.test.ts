@@ -194,3 +194,9 @@ test("the deletion of a clone keeps another stack's data in a volume that is nam
   await expect(ctl('stack', 'delete', 'staging', '--yes'), 0);
   assert.deepEqual(agents.deleted, ['staging_of_shop_data on a']);
 });
+
+test('a clone names a volume that is only read, as no backup has it', async (t) => {
+  const text = compose.replace('"data:/data"', '"data:/data", "maps:/maps:ro"').replace('{ data:', '{ maps: {}, data:');
+  const { ctl } = await shop(t, text);
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0, /The backup lacks shop_maps, which starts empty/);
+});

@@ -230,11 +230,17 @@ export function unclonedData(tables: ClusterTables, stack: string, parts: readon
     record.stack === stack && !isOfDatabase(record) ? record : [],
   );
   const volumes = services
-    .flatMap((service) => dataOf(service, tables))
+    .flatMap((service) => [...dataOf(service, tables), ...readOnlyVolumesOf(service)])
     .filter((volume) => !parts.some(({ sources }) => sources.includes(volume)));
   const databases = services
     .flatMap(requestedDatabasesOf)
     .filter(({ server }) => tables.services.has(server))
     .filter(({ name, server }) => !parts.some((part) => part.service === server && part.databases?.includes(name)));
   return [...new Set([...volumes, ...databases.map((database) => `the database ${sqlNameOf(database)}`)])];
+}
+
+/** Returns the named volumes that a service only reads, except those that a deployment fills. */
+function readOnlyVolumesOf({ run }: Service): string[] {
+  const readOnly = (run?.volumes ?? []).filter(({ origin, read_only: isReadOnly }) => isReadOnly && !origin);
+  return readOnly.map(({ source }) => source).filter((source) => !source.startsWith('/'));
 }

@@ -157,20 +157,51 @@ test('a broken database is saved without the pause that its stack asks for', () 
   assert.match(cluster.newest().record.why_apart ?? '', /shop-db\/0: its instance is not ready/);
 });
 
-test('a broken service that cannot be saved does not stop its fix, and the status says so', () => {
-  const cluster = new StackCluster();
-  crash(cluster, 'shop-web');
+test('a service that does not work, and has never been saved, does not stop its fix, and the status says so', () => {
+  const cluster = new StackCluster([shopService('db')]);
   cluster.ends = ({ app }) => (app?.service === 'shop-web' ? 'failed' : 'done');
+  cluster.put('service', shopService('web'));
+  cluster.settle();
+  crash(cluster, 'shop-web');
   const status = deploy(cluster);
   cluster.wait(20);
   assert.equal(status().state, 'rolling_out');
   assert.match(describeStatus(status()), /no backup precedes it: shop-web\/0 did not work/);
 });
 
-test('a broken service does not excuse the failed backup of another one', () => {
-  const cluster = new StackCluster();
+test('a failed backup stops the deployment of a service that has broken since its last backup', () => {
+  const cluster = new StackCluster([shopService('web')]);
   crash(cluster, 'shop-web');
   cluster.ends = () => 'failed';
+  const status = deploy(cluster);
+  cluster.wait(20);
+  assert.equal(status().state, 'rolling_back');
+});
+
+test('a lost node stops a deployment only if it has all data of an updated service, or of a database', () => {
+  const stateAfterLoss = (lost: Service): string => {
+    const cluster = new StackCluster([shopService(lost.name === 'shop-web' ? 'files' : 'web')]);
+    cluster.addNode('n1');
+    cluster.put('service', { ...lost, placement: { constraints: ['node.id==n1'] } });
+    cluster.settle();
+    cluster.die('n1');
+    cluster.wait(600);
+    cluster.wait(600);
+    return deploy(cluster)().state;
+  };
+  assert.deepEqual([shopService('other'), shopService('web'), postgres].map(stateAfterLoss), [
+    'rolling_out',
+    'rolling_back',
+    'rolling_back',
+  ]);
+});
+
+test('a broken service does not excuse the failed backup of another one', () => {
+  const cluster = new StackCluster([shopService('db')]);
+  cluster.ends = () => 'failed';
+  cluster.put('service', shopService('web'));
+  cluster.settle();
+  crash(cluster, 'shop-web');
   const status = deploy(cluster);
   cluster.wait(20);
   assert.equal(status().state, 'rolling_back');

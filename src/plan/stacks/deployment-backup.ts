@@ -1,6 +1,6 @@
 // Backs up a stack before a deployment gives a service with data another image. Pure.
-// Guarantees: if the backup fails, the deployment changes nothing. Only data whose service is broken already does not
-// stop it, because the deployment may be its fix; the status then says that no backup precedes it.
+// Guarantees: if the backup fails, the deployment changes nothing. `isDispensable` has the exceptions; the status then
+// says that no backup precedes it.
 import { replicasOf } from '#model/apps/defaults.ts';
 import { adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -21,11 +21,13 @@ import {
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
+import { isAbsent } from '#plan/nodes/node-health.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { runsDatabase } from '#plan/volumes/database-detection.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { servicesIn } from './deployment-records.ts';
 
-/** How long a deployment waits for the part of a broken service to start. */
+/** How long a deployment waits for a dispensable part to start. */
 const brokenPatienceMs = 60_000;
 
 /** Returns the id of the backup before a deployment. A stack that is deleted and deployed again repeats its numbers. */
@@ -55,7 +57,11 @@ export function backUpDeployment(context: PlanContext, entry: Entry<DeploymentSt
   const hasEnded = backup.record.ended_at !== undefined;
   const retryAt = (timeoutStartMs(context, backup.record.started_at ?? status.since) ?? 0) + brokenPatienceMs;
   const isStuck = nowMs >= retryAt && unsaved.every((part) => stateOfPart(tables, backup.record, part) !== 'runs');
-  if ((hasEnded || isStuck) && unsaved.length > 0 && unsaved.every((part) => isBroken(tables, part))) {
+  if (
+    (hasEnded || isStuck) &&
+    unsaved.length > 0 &&
+    unsaved.every((part) => isDispensable(context, deployment, part))
+  ) {
     const problem = `${listed(unsaved.map(slotName))} did not work before it, and could not be saved`.slice(0, 1000);
     return advance({ state: 'rolling_out', backup_problem: problem }, problem);
   }
@@ -74,6 +80,22 @@ function needsBackup(tables: ClusterTables, { backs_up: names = [], services, st
   if (!updated.some((service) => backupSettingsOf(service, tables).precedesUpdates)) return false;
   if (whyReadOnly(tables.meta?.record) !== undefined) return false;
   return partsOf(tables, stack).some(({ service }) => isBackedUp(tables, service));
+}
+
+/**
+ * Checks whether a deployment may continue without a part that cannot be saved. A lost node does not block it, unless
+ * that has the only copy of what the new images will open. A broken slot that was never saved may have no data yet.
+ */
+function isDispensable(context: PlanContext, { backs_up: updated = [] }: Deployment, part: Part): boolean {
+  const { tables } = context.snapshot;
+  const [name, slot] = [part.service, String(part.slot)];
+  const volumes = tables.volumes.get(name);
+  const node = volumes?.get(slot)?.record.node_id;
+  if (node !== undefined && isAbsent(context.nodes.get(node))) {
+    const isOpened = updated.includes(name) || runsDatabase(tables.services.get(name)?.record.run ?? {});
+    return !isOpened || volumes?.size !== 1;
+  }
+  return isBroken(tables, part) && !tables.backups.get(name)?.get(slot)?.record.snapshots.length;
 }
 
 /** Checks whether a slot should run, and has no ready instance. */

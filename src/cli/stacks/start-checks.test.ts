@@ -138,6 +138,13 @@ test('a deleted server finds its upgraded volume again', async (t) => {
   assert.deepEqual((await service('db')).run?.volumes, [mount]);
 });
 
+test('a renamed server keeps its upgraded volume', async (t) => {
+  const { accepted, finish, mount, service } = await upgrading(t);
+  await finish();
+  await accepted({ postgres: db('postgres:18').db }, '--prune');
+  assert.deepEqual((await service('postgres')).run?.volumes, [mount]);
+});
+
 test('an upgrade that would miss the data or change its owner is refused', async (t) => {
   const { accepted, context, putDatabases } = await withData(t, 'postgres:14', { version: 14 });
   const upgrade = (tag: string) => startDatabaseUpgrade(context, { server: 'shop-db', image: `localhost/${tag}` });

@@ -33,13 +33,21 @@ export async function* withUpgradedData(
 
   const results: Service[] = [];
   for (const converted of conversion.services) {
-    const stored = services.find(({ name }) => name === converted.name);
+    const stored = services.find(({ name }) => name === converted.name) ?? renamedServerOf(converted, services);
     const service = withUpgradedVolume(converted, sourcesInUse(converted, stored, volumeFacts.volumes, moves));
     const image = isRollback && service !== converted && isOlderThanData(service) ? stored?.run?.image : undefined;
     if (image !== undefined) yield note(`${service.name} keeps ${image}, because its data was upgraded`);
     results.push(image === undefined ? service : { ...service, run: { ...service.run, image } });
   }
   return results;
+}
+
+const sourcesOf = ({ run }: Service): string[] => dataVolumes(run).map(({ source }) => source);
+
+/** Returns the service that has the upgraded volume of a server with a new name. */
+function renamedServerOf(converted: Service, services: readonly Service[]): Service | undefined {
+  if (!upgradableServerOf(converted)) return undefined;
+  return services.find((other) => withUpgradedVolume(converted, sourcesOf(other)) !== converted);
 }
 
 /** Returns the volumes that a restore has filled for a rollback; else those that a service mounts, or had last. */
@@ -52,7 +60,7 @@ function sourcesInUse(
   const restores = moves.filter((move) => !hasEnded(move) && move.restore?.held_deployment !== undefined);
   const restored = restores.flatMap(({ restore }) => restore?.parts ?? []).find(({ service }) => service === name);
   if (restored) return restored.sources;
-  if (stored) return dataVolumes(stored.run).map(({ source }) => source);
+  if (stored) return sourcesOf(stored);
   return volumes.flatMap((record) => (record.service === name && lastDatabaseOf(record)?.volume) || []);
 }
 

@@ -200,3 +200,20 @@ test('a clone names a volume that is only read, as no backup has it', async (t) 
   const { ctl } = await shop(t, text);
   await expect(ctl('stack', 'clone', 'shop', 'staging'), 0, /The backup lacks shop_maps, which starts empty/);
 });
+
+test('a deployment to a clone keeps the volume into which its database was upgraded', async (t) => {
+  const withDatabase = (major: number): string =>
+    compose
+      .replace('services:', `services:\n  db: { image: "localhost/postgres:${major}", volumes: ["pg:/pg"] }`)
+      .replace('volumes: { data', 'volumes: { pg: {}, data');
+  const { context, ctl, file, service, write } = await shop(t, withDatabase(14));
+  await expect(ctl('stack', 'clone', 'shop', 'staging'), 0);
+  const server = await service('staging-db');
+  const volumes = [{ source: 'staging_pg-pg17-5f0c1a', target: '/pg' }];
+  const upgraded = { ...server, run: { ...server.run, image: 'localhost/postgres:17', volumes } };
+  await putAs(context, keyOf('demo', 'service', 'staging-db'), upgraded);
+
+  write({ 'compose.yaml': withDatabase(17) });
+  await expect(ctl('stack', 'deploy', 'staging', '-f', file), 0);
+  assert.deepEqual((await service('staging-db')).run?.volumes, volumes);
+});

@@ -136,6 +136,7 @@ async function* convertClone(
 
   const confined = await confine(context, { ...state.record, overrides: stored.overrides }, converted.services);
   const conversion = { ...converted, services: confined.services };
+  conversion.services = yield* withUpgradedData(context, request, { ...stored, conversion });
   const servers = await planServers(context, state.record, confined.servers);
   return { ...stored, volumeFacts, composeProject: undefined, conversion, labels, placed, servers };
 }

@@ -19,6 +19,7 @@ import { isInherited, isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
 import { hasForeignBackup } from './second-writer.ts';
 import { assignmentOf, isMoving } from './slot-data.ts';
+import { runsByWaitingSlot } from './stack-schedule.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 const hourMs = 3_600_000;
@@ -61,6 +62,7 @@ export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, runni
   const dataNode = tables.volumes.get(record.service)?.get(record.slot)?.record.node_id;
   if (isMoving(context, record) || dataNode !== running.node_id)
     return cancel(attempt, 'the data is moved, restored or released');
+  if (delaysDeployment(attempt)) return cancel(attempt, 'a deployment waits for its backup');
 
   const hasTimedOut = (since: string | undefined, limitMs: number): boolean =>
     nowMs - (timeoutStartMs(context, since) ?? nowMs) > limitMs;
@@ -72,6 +74,13 @@ export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, runni
 
   // The step that is done here is `prepare`.
   if (status?.state === 'done') stopConsumers(attempt, order);
+}
+
+/** Checks whether an attempt is a scheduled verification, and a deployment of its stack waits for the slot. */
+function delaysDeployment({ context, entry: { record }, running }: Attempt): boolean {
+  if (running.task !== 'verify' || running.requests?.length) return false;
+  const run = runsByWaitingSlot(context.snapshot.tables).get(`${record.service}/${record.slot}`);
+  return run?.trigger === 'deployment' && run.stack === record.stack;
 }
 
 /** Plans one transaction: the attempt's backup record, unless `record` is undefined, and `otherWrites`. */

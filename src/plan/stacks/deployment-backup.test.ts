@@ -206,3 +206,14 @@ test('a broken service does not excuse the failed backup of another one', () => 
   cluster.wait(20);
   assert.equal(status().state, 'rolling_back');
 });
+
+test('a deployment does not wait for a scheduled verification, which is repeated after its backup', () => {
+  const cluster = new StackCluster();
+  cluster.ends = ({ task }) => (task === 'verify' ? undefined : 'done');
+  cluster.backUp();
+  const isVerifying = (): boolean => cluster.orders().some(({ task }) => task === 'verify');
+  assert.ok(isVerifying());
+
+  assert.equal(deploy(cluster)().state, 'rolling_out');
+  assert.ok(isVerifying());
+});

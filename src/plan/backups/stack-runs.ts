@@ -4,7 +4,7 @@
 import type { StackBackup } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
-import { isRolledOut } from '#model/stacks/deployments.ts';
+import { hasOutcome, isRolledOut } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { planAction, remove, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -38,7 +38,10 @@ export function planStackBackups(context: PlanContext): void {
 /** Records the parts of a run, and deletes the records of the runs that the retention no longer keeps. */
 function start(context: PlanContext, entry: Entry<StackBackup>): void {
   const { nowMs, tables } = context.snapshot;
-  const { stack } = entry.record;
+  const { before, stack } = entry.record;
+  if (hasOutcome(tables.deploymentStatuses.get(stack)?.get(String(before))?.record))
+    return planAction(context, 'backup_request', entry.key, 'its deployment has ended', [remove(entry)]);
+
   const now = timestamp(nowMs);
   const parts = partsOf(tables, stack);
   if (sharesServer(context, parts)) return;

@@ -217,3 +217,16 @@ test('a deployment does not wait for a scheduled verification, which is repeated
   assert.equal(deploy(cluster)().state, 'rolling_out');
   assert.ok(isVerifying());
 });
+
+test('the backup for a superseded deployment is dropped unless it has started', () => {
+  const cluster = new StackCluster();
+  cluster.ends = () => undefined;
+  cluster.backUp();
+  const status = deploy(cluster);
+  cluster.put('deployment-status', { ...status(), state: 'superseded' }, 'shop', '2');
+  assert.equal(cluster.newest().record.trigger, 'deployment');
+
+  cluster.ends = () => 'done';
+  cluster.settle();
+  assert.equal(cluster.newest().record.trigger, 'user');
+});

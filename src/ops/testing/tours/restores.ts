@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { putAlive } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';
@@ -72,4 +73,25 @@ export const tour: Tour = async (ops, context) => {
   await context.clock.until(async () => (await current()) === 1, 60_000, 'the previous revision');
   await restoreReaches(context, 'done');
   assert.equal((await settle(context, restoring)).result.outcome, 'done');
+
+  await backUpAndRestoreStack(ops, context);
+};
+
+const backUpAndRestoreStack: Tour = async (ops, context) => {
+  const put = (kind: Parameters<typeof keyOf>[1], ids: string[], record: object) =>
+    putAs(context, keyOf('demo', kind, ...ids), record);
+  const run = { image: 'wiki:1', volumes: [{ source: 'wiki_data', target: '/data' }] };
+  const slot = { service: 'wiki-app', slot: '0', node_id: 'n1', sources: ['wiki_data'], created_at: at };
+  const snapshots = [{ id: '5f0c1a2e', target: 'far', at }];
+  await put('service', ['wiki-app'], { name: 'wiki-app', stack: 'wiki', ports: {}, protocol: 'tcp', run });
+  await put('volume', ['wiki-app', '0'], slot);
+  await put('backup', ['wiki-app', '0'], { ...slot, stack: 'wiki', repository: 'demo/wiki/wiki-app/0', snapshots });
+  assert.match((await ops.runStackBackup(context, { stack: 'wiki' })).backup, /^wiki\//);
+
+  const restoring = collect(ops.restoreStack(context, { stack: 'wiki', confirm: true }));
+  const findMove = async () => (await readRecords(context, 'move')).find(({ service }) => service === 'wiki-app');
+  await context.clock.until(async () => (await findMove()) !== undefined, 60_000, 'the move');
+  const move = (await findMove()) ?? assert.fail();
+  await put('move', ['wiki-app', move.move_id], { ...move, phase: 'failed', ended_at: at });
+  assert.equal((await settle(context, restoring)).result.outcome, 'failed');
 };

@@ -183,3 +183,12 @@ test('a run does not start while another stack saves their server, so that its p
   cluster.settle();
   assert.ok(cluster.newest().isComplete);
 });
+
+test('if a run cannot start, the slots that are due are saved alone', () => {
+  const cluster = new StackCluster([shopService('db'), shopService('web'), shopService('old')]);
+  cluster.putText(cluster.key('service', 'shop-old'), '{}');
+  cluster.wait(hourS);
+
+  assert.match(cluster.newest().record.problem ?? '', /shop-old is invalid/);
+  assert.deepEqual([cluster.snapshotsOf('shop-db').length, cluster.snapshotsOf('shop-web').length], [2, 2]);
+});

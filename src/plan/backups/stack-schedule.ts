@@ -45,8 +45,13 @@ export function leaveToStack(context: PlanContext, { service: { stack }, setting
   if (slots.length > 1 && (record.backup?.failures ?? 0) > maxIncompleteRetries) return false;
 
   const isRecent = (since: string | undefined): boolean => nowMs - (timeoutStartMs(context, since) ?? 0) < patienceMs;
-  const open = runEntriesOf(tables, stack).find((entry) => entry.record.ended_at === undefined);
+  const runs = runEntriesOf(tables, stack);
+  const open = runs.find((entry) => entry.record.ended_at === undefined);
   if (open) return isRecent(open.record.created_at);
+
+  // A run that could not start has no parts, and the next one would fail in the same way.
+  const last = runs.at(-1);
+  if (last?.record.trigger === 'schedule' && !last.record.parts && isRecent(last.record.ended_at)) return false;
 
   // The other services of a new stack have no data yet.
   if (record.snapshots.length === 0 && isDeploying(tables, stack) && isRecent(record.created_at)) return true;
@@ -68,7 +73,7 @@ export function leaveToStack(context: PlanContext, { service: { stack }, setting
   if (slots.some(stopsEarly)) return false;
 
   // All slots of the stack choose the same id in one plan.
-  const id = sha256Hex(`${nonce} ${stack} ${runEntriesOf(tables, stack).at(-1)?.key}`).slice(0, 8);
+  const id = sha256Hex(`${nonce} ${stack} ${last?.key}`).slice(0, 8);
   requestStackBackup(context, { stack, backup_id: id, trigger: 'schedule' });
   return true;
 }

@@ -14,6 +14,9 @@ import { backupSettingsOf } from './settings.ts';
 import { hasInvalidStack, type Subject } from './slot-data.ts';
 import { keptRuns } from './stack-retention.ts';
 
+/** How many backups of a server all its stacks keep together. A full record would lose its oldest ones, whoever needs them. */
+const maxKeptForStacks = 600;
+
 /** The expired backups of a slot at one target. */
 export interface Expiry {
   target: BackupTarget;
@@ -31,8 +34,11 @@ export function expiringWith(
   target: BackupTarget,
   { newestMs, trustedMs }: { newestMs: number; trustedMs: number },
 ): string[] {
-  const stacks = new Set(record.snapshots.flatMap(({ run }) => run?.split('/', 1) ?? []));
-  const runs = new Set([...stacks].flatMap((stack) => [...keptRuns(tables, stack, trustedMs)]));
+  const ownRuns = new Set(record.snapshots.flatMap(({ found_at: foundAt, run }) => (!foundAt && run) || []));
+  const stacks = new Set([...ownRuns].flatMap((run) => run.split('/', 1)));
+  const share = Math.ceil(maxKeptForStacks / stacks.size);
+  const keptFor = (stack: string) => [...keptRuns(tables, stack, trustedMs)].filter((run) => ownRuns.has(run));
+  const runs = new Set([...stacks].flatMap((stack) => keptFor(stack).slice(0, share)));
 
   // Despite the slot's retention, a backup stays if it is a part of a stack's backup that stays, if it may be the only
   // one with a volume or a missing database, or if another cluster that writes to the repository may need it.

@@ -19,7 +19,7 @@ const keptIncomplete = 10;
 /**
  * Returns the backups of a stack whose parts must stay, as `STACK/ID`: those that its `keep` counts, those that can
  * undo an update, and those that run, or that a restore or a clone awaits. Backups after `trustedMs` may be from a wrong
- * clock: they stay, and displace no other.
+ * clock: they stay, and displace no other. Those that only `keep` counts come last.
  */
 export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number): Set<string> {
   const all = stackBackupsOf(tables, stack);
@@ -42,11 +42,10 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
   return new Set([
     ...namesOf(all.filter(({ record }) => record.ended_at === undefined)),
     ...namesOf(complete.filter((backup, index) => index === 0 || !trusted.includes(backup))),
-    ...namesOf(trusted.filter((_, index) => counted.has(index))),
+    ...[...restored, ...cloned].filter((run) => run.startsWith(`${stack}/`)),
     ...namesOf([...rollbackBackupsOf(tables, stack).values(), ...backupsOfOpenUpdates(tables, complete)]),
     ...namesOf(complete.filter(isVerified).slice(0, 1)),
-    ...restored,
-    ...cloned,
+    ...namesOf(trusted.filter((_, index) => counted.has(index))),
   ]);
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { VolumeOrder } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { stackBackupActivity } from '#plan/activities/backups.ts';
 import { databaseJobOf } from '#plan/databases/records.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -191,4 +192,31 @@ test('if a run cannot start, the slots that are due are saved alone', () => {
 
   assert.match(cluster.newest().record.problem ?? '', /shop-old is invalid/);
   assert.deepEqual([cluster.snapshotsOf('shop-db').length, cluster.snapshotsOf('shop-web').length], [2, 2]);
+});
+
+test("the backups that stacks keep of their server leave room in its record for each other's", () => {
+  const server = serverNamed('main');
+  const cluster = new StackCluster([server.service]);
+  const parts = [{ service: 'main', slot: 0, sources: ['main-data'] }];
+  const at = timestamp(cluster.nowMs);
+  const record = cluster.tables.backups.get('main')?.get('0')?.record ?? assert.fail();
+
+  // All backups of a deleted stack stay.
+  const runs = Array.from({ length: 990 }, (_, index) => ({ stack: index === 0 ? 'blog' : 'gone', id: `a${index}` }));
+  for (const { id, stack } of runs)
+    cluster.put(
+      'stack-backup',
+      { stack, backup_id: id, trigger: 'user', created_at: at, ended_at: at, parts },
+      stack,
+      id,
+    );
+  const snapshots = runs.map(({ id, stack }) => ({ id: id.padEnd(8, 'f'), target: 'far', at, run: `${stack}/${id}` }));
+  cluster.put('backup', { ...record, snapshots: snapshots.reverse() }, 'main', '0');
+  cluster.wait(24 * hourS);
+
+  assert.ok(cluster.snapshotsOf('main').length < 700);
+  assert.deepEqual(
+    ['blog', 'gone'].map((stack) => newestWhole(cluster.tables, stack)?.record.backup_id),
+    ['a0', 'a989'],
+  );
 });

@@ -30,8 +30,8 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
 
   const timeOf = ({ at }: WholeBackup): number => parseTimestamp(at) ?? 0;
   const trusted = complete.filter((backup) => !isAhead(timeOf(backup), trustedMs));
-  const { keep, target } = backupSettingsOf({ stack }, tables);
-  const counted = keptByTime(trusted.map(timeOf), keep, target ? minRetentionDaysOf(target) : 0);
+  const { keep } = backupSettingsOf({ stack }, tables);
+  const counted = keptByTime(trusted.map(timeOf), keep, minDaysOf(tables, trusted));
 
   const restored = [...tables.moves.values()].flatMap(({ record }) =>
     hasEnded(record) ? [] : (record.restore?.run ?? []),
@@ -47,6 +47,13 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
     ...namesOf(complete.filter(isVerified).slice(0, 1)),
     ...namesOf(trusted.filter((_, index) => counted.has(index))),
   ]);
+}
+
+/** Returns the longest minimum retention of the targets that have these backups. A deployer can name any other target. */
+function minDaysOf({ backupTargets }: ClusterTables, backups: readonly WholeBackup[]): number {
+  const names = new Set(backups.flatMap(({ parts }) => parts.map(({ snapshot }) => snapshot?.target)));
+  const targets = [...backupTargets.values()].filter(({ record }) => names.has(record.name));
+  return Math.max(0, ...targets.map(({ record }) => minRetentionDaysOf(record)));
 }
 
 const isVerified = ({ parts }: WholeBackup): boolean => parts.every(({ snapshot }) => snapshot?.readable_at);

@@ -220,3 +220,15 @@ test("the backups that stacks keep of their server leave room in its record for 
     ['a0', 'a989'],
   );
 });
+
+test('a deployer who names another target does not end the minimum retention of the backups so far', () => {
+  const cluster = new StackCluster();
+  const target = cluster.tables.backupTargets.get('far')?.record ?? assert.fail();
+  cluster.put('backup-target', { ...target, min_retention_days: 7 }, 'far');
+  const first = runOf(cluster.newest().record);
+  for (let hour = 0; hour < 3; hour++) cluster.wait(hourS);
+
+  cluster.put('stack', { stack: 'shop', backup: { target: 'none', keep: { last: 1 } } }, 'shop');
+  cluster.backUp();
+  assert.ok(cluster.backups().some(({ isComplete, record }) => isComplete && runOf(record) === first));
+});

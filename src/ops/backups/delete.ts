@@ -102,7 +102,7 @@ async function deleteExpired(
   const minimum = advise`A target's minimum retention keeps one backup a day, whatever backup.keep says. To lower it, repeat ${commandName('addBackupTarget')} with --keep-keys --min-retention DAYS`;
   if (expiries.length === 0)
     throw new PhotonError('not_found', `there are no expired backups${slots === undefined ? '' : ` of ${slots}`}`, {
-      next: advise`Lower backup.keep of a service first. ${minimum}`,
+      next: advise`Lower backup.keep of a service first, and that of its stack. ${minimum}`,
     });
   if (!confirm) {
     const effects = expiries.map(({ expired, record, target }) => {

@@ -10,8 +10,8 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { hasEnded } from '#plan/volumes/move-record.ts';
 import { keptByTime, minRetentionDaysOf } from './retention.ts';
 import { backupsOfOpenUpdates, rollbackBackupsOf } from './rollback-backups.ts';
-import { backupSettingsOf } from './settings.ts';
 import { runEntriesOf, runOf, stackBackupsOf, type WholeBackup } from './stack-backups.ts';
+import { keepOf } from './stack-schedule.ts';
 
 /** How many records of incomplete backups stay. */
 const keptIncomplete = 10;
@@ -30,8 +30,7 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
 
   const timeOf = ({ at }: WholeBackup): number => parseTimestamp(at) ?? 0;
   const trusted = complete.filter((backup) => !isAhead(timeOf(backup), trustedMs));
-  const { keep } = backupSettingsOf({ stack }, tables);
-  const counted = keptByTime(trusted.map(timeOf), keep, minDaysOf(tables, trusted));
+  const counted = keptByTime(trusted.map(timeOf), keepOf(tables, stack), minDaysOf(tables, trusted));
 
   const restored = [...tables.moves.values()].flatMap(({ record }) =>
     hasEnded(record) ? [] : (record.restore?.run ?? []),

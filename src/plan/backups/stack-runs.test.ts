@@ -232,3 +232,10 @@ test('a deployer who names another target does not end the minimum retention of 
   cluster.backUp();
   assert.ok(cluster.backups().some(({ isComplete, record }) => isComplete && runOf(record) === first));
 });
+
+test('the keep that all services with data share replaces that of their stack', () => {
+  const cluster = new StackCluster([shopService('db', { backup: { keep: { last: 2 } } })]);
+  cluster.put('stack', { stack: 'shop' }, 'shop');
+  for (let day = 0; day < 6; day++) cluster.wait(24 * hourS);
+  assert.equal(cluster.snapshotsOf('shop-db').length, 3);
+});

@@ -11,7 +11,7 @@ import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { isFrequent } from './frequent.ts';
-import { backupSettingsOf } from './settings.ts';
+import { backupSettingsOf, type EffectiveBackup } from './settings.ts';
 import type { Subject } from './slot-data.ts';
 import { hasStackBackups, partsOf, requestStackBackup, runEntriesOf, stateOfPart } from './stack-backups.ts';
 
@@ -98,6 +98,12 @@ function scheduleOf(tables: ClusterTables, stack: string, slots: readonly OwnSlo
   const [first, ...others] = (stopping.length > 0 ? stopping : slots).map(({ settings }) => settings.schedule);
   if (others.every((other) => sameJson(other, first))) return first;
   return stopping.length > 0 ? undefined : backupSettingsOf({ stack }, tables).schedule;
+}
+
+/** Returns the retention of a stack's runs: the one that all its slots share, or else that of the stack. */
+export function keepOf(tables: ClusterTables, stack: string): EffectiveBackup['keep'] {
+  const [first, ...others] = ownSlotsOf(tables, stack).map(({ settings }) => settings.keep);
+  return first && others.every((other) => sameJson(other, first)) ? first : backupSettingsOf({ stack }, tables).keep;
 }
 
 function isDeploying({ deploymentStatuses, deployments, stacks }: ClusterTables, stack: string): boolean {

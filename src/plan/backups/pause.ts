@@ -23,7 +23,7 @@ import { slotName } from '#plan/volumes/move-record.ts';
 import { deploymentPatienceMs, obstacleOfPart, requestPatienceMs } from './schedule.ts';
 import { backupSettingsOf } from './settings.ts';
 import { dataOf } from './slot-data.ts';
-import { runOf, stateOfPart, wholeBackupOf } from './stack-backups.ts';
+import { runOf, servicesOf, stateOfPart, wholeBackupOf } from './stack-backups.ts';
 
 type Step = NonNullable<VolumeOrder['step']>;
 
@@ -125,9 +125,7 @@ function creationOf(context: PlanContext, order: VolumeOrder): RecordWrite {
  */
 export function withPause(context: PlanContext, started: StackBackup): { record: StackBackup; writes: RecordWrite[] } {
   const { nowMs, tables } = context.snapshot;
-  const services = [...tables.services.values()].flatMap(({ record }) =>
-    record.stack === started.stack ? record : [],
-  );
+  const services = servicesOf(tables, started.stack);
   const isRequested = started.pause || services.some((service) => backupSettingsOf(service, tables).pauses);
   if (!isRequested || !started.parts?.length) return { record: started, writes: [] };
 

@@ -6,7 +6,7 @@ import { requestedDatabasesOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';
 import { firstFormatWithDeployments } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
-import { planAction, writtenKeys } from '#plan/core/cluster/context.ts';
+import { planAction } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
@@ -34,12 +34,25 @@ export function hasStackBackups({ meta }: Pick<SettingsTables, 'meta'>): boolean
   return (meta?.record.format ?? firstFormatWithDeployments) >= firstFormatWithDeployments;
 }
 
+/** The services of some tables by stack, and their `changes` then. At midnight, one plan needs those of each stack. */
+const lastGrouped = new WeakMap<ClusterTables, { changes: number; byStack: Map<string | undefined, Service[]> }>();
+
+export function servicesOf(tables: ClusterTables, stack: string | undefined): readonly Service[] {
+  let grouped = lastGrouped.get(tables);
+  if (grouped?.changes !== tables.changes) {
+    const services = tables.services.values().map(({ record }) => record);
+    grouped = { changes: tables.changes, byStack: Map.groupBy(services, (service) => service.stack) };
+    lastGrouped.set(tables, grouped);
+  }
+  return grouped.byStack.get(stack) ?? [];
+}
+
 /**
  * Returns the slots that a backup of a stack saves now: those of its services, and of the servers that have its
  * databases. Jobs are left out, and so is a service that has turned its own backups off.
  */
 export function partsOf(tables: ClusterTables, stack: string): Part[] {
-  const own = [...tables.services.values()].flatMap(({ record }) => (record.stack === stack ? record : []));
+  const own = servicesOf(tables, stack);
   const requested = own.flatMap(requestedDatabasesOf).filter((database) => isProvided(tables, database));
   const databasesByServer = Map.groupBy(requested, ({ server }) => server);
   const servers = [...databasesByServer.keys()].flatMap((name) => tables.services.get(name)?.record ?? []);
@@ -59,14 +72,12 @@ export function partsOf(tables: ClusterTables, stack: string): Part[] {
 
 /** Checks whether a server has the job of a database. A deployer can name any server in its own services. */
 function isProvided(
-  { services }: ClusterTables,
+  tables: ClusterTables,
   { name, server, stack }: ReturnType<typeof requestedDatabasesOf>[number],
 ): boolean {
-  const service = services.get(server)?.record;
+  const service = tables.services.get(server)?.record;
   if (service?.metadata?.[marker] !== 'server') return false;
-  return services
-    .values()
-    .some(({ record }) => record.stack === service.stack && record.metadata?.[marker] === `${server}/${stack}/${name}`);
+  return servicesOf(tables, service.stack).some(({ metadata }) => metadata?.[marker] === `${server}/${stack}/${name}`);
 }
 
 function slotsOf(tables: ClusterTables, service: Service): Part[] {
@@ -171,7 +182,7 @@ export function requestStackBackup(
 
   const key = context.key('stack-backup', request.stack, request.backup_id);
   const record: StackBackup = { ...request, created_at: timestamp(nowMs) };
-  if (!writtenKeys(context).has(key))
+  if (!context.actions.some((action) => action.key === key))
     planAction(context, 'backup_request', key, `its trigger is: ${request.trigger}`, [
       { key, record, expect: tables.invalid.get(key)?.modRevision ?? 0 },
     ]);

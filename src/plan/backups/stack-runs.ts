@@ -7,7 +7,7 @@ import { timestamp } from '#model/core/time.ts';
 import { hasOutcome, isRolledOut } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { planAction, remove, replace, writtenKeys } from '#plan/core/cluster/context.ts';
-import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { concerns, slotName } from '#plan/volumes/move-record.ts';
@@ -27,16 +27,20 @@ export function planStackBackups(context: PlanContext): void {
   const open = [...tables.stackBackups.keys()]
     .sort()
     .flatMap((stack) => runEntriesOf(tables, stack).find(({ record }) => record.ended_at === undefined) ?? []);
+  const busySlots = new Set(open.flatMap(({ record }) => unsavedSlotsOf(tables, record)));
   for (const entry of open.sort((a, b) => a.createRevision - b.createRevision)) {
     if (entry.record.phase) advancePause(context, entry);
-    if (entry.record.started_at === undefined) start(context, entry);
+    if (entry.record.started_at === undefined) start(context, entry, busySlots);
     else if (!entry.record.phase || !writtenKeys(context).has(entry.key)) advance(context, entry);
   }
   deleteStrayPauses(context);
 }
 
-/** Records the parts of a run, and deletes the records of the runs that the retention no longer keeps. */
-function start(context: PlanContext, entry: Entry<StackBackup>): void {
+/**
+ * Records the parts of a run, and deletes the records of the runs that the retention no longer keeps. It waits while one
+ * of its servers is among `busySlots`, as it would save its volumes long before its databases. It adds its own slots.
+ */
+function start(context: PlanContext, entry: Entry<StackBackup>, busySlots: Set<string>): void {
   const { nowMs, tables } = context.snapshot;
   const { before, stack } = entry.record;
   if (hasOutcome(tables.deploymentStatuses.get(stack)?.get(String(before))?.record))
@@ -44,7 +48,7 @@ function start(context: PlanContext, entry: Entry<StackBackup>): void {
 
   const now = timestamp(nowMs);
   const parts = partsOf(tables, stack);
-  if (sharesServer(context, parts)) return;
+  if (parts.some((part) => part.databases && busySlots.has(slotName(part)))) return;
   const problem = whyNotStarted(context, stack, parts);
 
   const started = { ...entry.record, started_at: now };
@@ -52,6 +56,7 @@ function start(context: PlanContext, entry: Entry<StackBackup>): void {
     problem === undefined
       ? withPause(context, { ...started, ...runningDeploymentOf(tables, stack), parts })
       : { record: { ...started, ended_at: now, problem }, writes: [] };
+  for (const part of record.parts ?? []) busySlots.add(slotName(part));
   const dropped = droppedRuns(context, stack).slice(0, maxDropped);
   planAction(context, 'backup_request', entry.key, problem ?? 'it starts', [
     replace(entry, record),
@@ -60,26 +65,11 @@ function start(context: PlanContext, entry: Entry<StackBackup>): void {
   ]);
 }
 
-/**
- * Checks whether another run, which may start in this plan, has yet to save one of these servers. A run that started
- * now would save its volumes long before its databases.
- */
-function sharesServer({ actions, snapshot: { tables } }: PlanContext, parts: readonly Part[]): boolean {
-  const servers = parts.filter(({ databases }) => databases).map(slotName);
-  if (servers.length === 0) return false;
-
-  const written = actions.flatMap(({ writes }) =>
-    writes.flatMap(({ record }) => (record && 'backup_id' in record && 'trigger' in record ? record : [])),
-  );
-  const open = [...entriesOf(tables.stackBackups).map(({ record }) => record), ...written].filter(
-    ({ ended_at: at }) => !at,
-  );
-  return open.some((run) =>
-    run.parts?.some(
-      (part) =>
-        servers.includes(slotName(part)) && ['waits', 'runs'].some((state) => state === stateOfPart(tables, run, part)),
-    ),
-  );
+/** Returns the slots that an open run has yet to save. */
+function unsavedSlotsOf(tables: ClusterTables, run: StackBackup): string[] {
+  const isUnsaved = (part: Part): boolean =>
+    ['waits', 'runs'].some((state) => state === stateOfPart(tables, run, part));
+  return (run.parts ?? []).filter(isUnsaved).map(slotName);
 }
 
 function whyNotStarted({ invalid, snapshot }: PlanContext, stack: string, parts: readonly Part[]): string | undefined {

@@ -108,3 +108,28 @@ test('no data is replaced if the rollback lacks its grant', async (t) => {
   await assert.rejects(settle(context, restoring), /host access of shop-shop is not granted/);
   assert.deepEqual([await readRecords(context, 'move'), (await record())?.deployment], [[], 2]);
 });
+
+/** Returns a project in which `shop-db` has a later backup, from a run that is not complete. */
+async function withLaterPart(t: TestContext) {
+  const project = await start(t);
+  const record = (await readRecord(project.context, 'backup', ['shop-db', '0'])) ?? assert.fail();
+  const later = { id: '0000000a', target: 'far', at: at.replace('00:00Z', '50:00Z'), run: 'blog/aaaaaaaa' };
+  await project.put('backup', ['shop-db', '0'], { ...record, snapshots: [later, ...record.snapshots] });
+  return project;
+}
+
+test('the question names a part that has a newer backup than the complete one', async (t) => {
+  const { context } = await withLaterPart(t);
+  await expect(run(context, ['backup', 'restore', 'shop']), 2, /newer backup of only shop-db\/0/);
+});
+
+test('a stack with a single part gets its newest backup, whichever run has made it', async (t) => {
+  const { context, put } = await withLaterPart(t);
+  const service = (await readRecord(context, 'service', ['shop-shop'])) ?? assert.fail();
+  await put('service', ['shop-shop'], { ...service, backup: { enabled: false } });
+  const backup = (await readRecord(context, 'stack-backup', ['shop', '5f0c1a2e'])) ?? assert.fail();
+  await put('stack-backup', ['shop', '5f0c1a2e'], { ...backup, parts: backup.parts?.slice(0, 1) });
+
+  await expect(run(context, ['backup', 'restore', 'shop']), 2, /the backup 0000000a of shop-db\/0 from/);
+  await expect(run(context, ['backup', 'restore', 'shop', '5f0c1a2e']), 2, /the backup 5f0c1a2e from/);
+});

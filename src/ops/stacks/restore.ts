@@ -106,7 +106,7 @@ async function startOrContinue(
   const { held_deployment: heldDeployment, run } = underWay[0]?.restore ?? {};
 
   const isNewest = (input.backup ?? input.at) === undefined;
-  const source = chooseSource(context, tables, stack, isNewest ? { backup: run?.split('/')[1] } : input);
+  const source = chooseSource(context, tables, stack, isNewest ? { ...input, backup: run?.split('/')[1] } : input);
   const deployment = input.withDeployment ? earlierDeployment(tables, source) : undefined;
 
   if (underWay.length > 0) {
@@ -159,7 +159,7 @@ function chooseSource(
   { clock }: OpContext,
   tables: ClusterTables,
   stack: string,
-  { at: timeText, backup: id }: Pick<StackRestoreInput, 'at' | 'backup'>,
+  { at: timeText, backup: id, withDeployment }: StackRestoreInput,
 ): Source {
   if (id !== undefined && timeText !== undefined) throw new PhotonError('invalid_argument', 'an id excludes --at');
   const next = advise`To list its backups: ${commandFor('listBackups', { slots: stack })}`;
@@ -172,7 +172,13 @@ function chooseSource(
   }
 
   const at = timeText === undefined ? undefined : parseRestoreTime(timeText, clock.now());
-  const source = newestWhole(tables, stack, at) ?? { record: { stack }, parts: newestParts(tables, stack, at) };
+  const whole = newestWhole(tables, stack, at);
+  const separate = { record: { stack }, parts: newestParts(tables, stack, at) };
+
+  // A single part is whole in each of its backups. No schedule makes runs for a stack that has only a database.
+  const isSingle = separate.parts.length === 1 && whole?.parts.length === 1 && !withDeployment;
+  const isOutdated = isSingle && (separate.parts[0]?.snapshot?.at ?? '') > whole.at;
+  const source = whole && !isOutdated ? whole : separate;
   if (source.parts.some(({ snapshot }) => snapshot)) return source;
   throw new PhotonError('not_found', `the stack ${stack} has no backup${at === undefined ? '' : ` up to ${at}`}`, {
     next,
@@ -244,10 +250,12 @@ function unconfirmed(
   const { parts, record } = source;
   const [oldestAt = ''] = parts.flatMap(({ snapshot }) => snapshot?.at ?? []).sort();
   const time = `${oldestAt}, ${age(Math.max(0, nowMs - Date.parse(oldestAt)))} ago`;
+  const [first, second] = parts;
+  const name = record.backup_id ?? (first && !second ? `${first.snapshot?.id} of ${slotName(first)}` : undefined);
   const origin =
-    record.backup_id === undefined
+    name === undefined
       ? `separate backups of its services, as it has no complete one. The oldest is from ${time}`
-      : `the backup ${record.backup_id} from ${time}`;
+      : `the backup ${name} from ${time}`;
   const unrestored = unrestoredData(tables, record.stack, moves);
   const isOfOtherDeployment =
     record.deployment !== undefined && record.deployment !== runningDeploymentOf(tables, record.stack).deployment;
@@ -257,11 +265,11 @@ function unconfirmed(
     'The app loses all later writes; they stay only in copies',
   ];
   if (unrestored.length > 0) sentences.push(`The backup lacks ${unrestored.join(', ')}, which stays as it is`);
+  const complete = stackBackupsOf(tables, record.stack).filter(({ isComplete }) => isComplete);
   const newer = parts.filter(({ service, slot, snapshot }) => {
     const [newest] = tables.backups.get(service)?.get(String(slot))?.record.snapshots ?? [];
-    return (
-      tables.services.get(service)?.record.stack === record.stack && newest !== snapshot && newest?.run === undefined
-    );
+    const isOfWhole = complete.some((backup) => runOf(backup.record) === newest?.run);
+    return tables.services.get(service)?.record.stack === record.stack && newest !== snapshot && !isOfWhole;
   });
   if (newer.length > 0) sentences.push(`There is a newer backup of only ${newer.map(slotName).join(', ')}`);
   if (deployment !== undefined) sentences.push(`The stack rolls back to deployment ${deployment}`);

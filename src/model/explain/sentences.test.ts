@@ -35,6 +35,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'src/api/client.ts': 'adds the code of Node.js unless its error has it',
   'src/plan/access/audit/chain.ts': 'the field holds a number and a digest there',
   'src/plan/ingress/dns-certificates/steps.ts': 'removes control characters from an error of lego',
+  'src/plan/moves/together.ts': 'adds no note that the failure of another move has already',
   'src/platform/program/command-line.ts': 'errors of commander',
   'src/platform/config.ts': 'errors of the TOML parser',
   'src/platform/exceptions.ts': 'errors of V8',

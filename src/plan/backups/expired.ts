@@ -14,7 +14,7 @@ import { backupSettingsOf } from './settings.ts';
 import { hasInvalidStack, type Subject } from './slot-data.ts';
 import { keptRuns } from './stack-retention.ts';
 
-/** How many backups of a server all its stacks keep together. A full record would lose its oldest ones, whoever needs them. */
+/** How many backups of a server all its stacks keep together. A full record would lose its oldest ones, of any stack. */
 const maxKeptForStacks = 600;
 
 /** The expired backups of a slot at one target. */

@@ -9,7 +9,8 @@ import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
-import { dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
+import { dumpMount, dumpOf, loadOf, maxLoadOutput, partialCode, type Work } from '#plan/backups/dumps.ts';
+import { reportOfMissing } from '#plan/backups/missing-databases.ts';
 import { sparingLastDumps } from '#plan/backups/retention.ts';
 import { hookMs } from '#plan/backups/settings.ts';
 import { kindOfImage, runsDatabase } from '#plan/volumes/database-detection.ts';
@@ -53,6 +54,8 @@ interface Attempt extends BackupContext {
   session: Session;
   /** What the backup lacks, although it succeeds. */
   warnings: string[];
+  /** The databases that its dump lacks. */
+  missing: string[];
   /** Its share in the pause of its stack. */
   part: PausedPart | undefined;
 }
@@ -74,7 +77,7 @@ export async function backUp(context: BackupContext, run: OrderRun): Promise<Pro
   const { step } = run.order;
   const session = await Session.open(context, run, 'write');
   using part = context.pauses.join(run);
-  const at = { ...context, run, warnings: [], session, part };
+  const at = { ...context, run, warnings: [], missing: [], session, part };
   if (step === 'delete') return finish(at);
 
   if (part) await prepareForPause(at, part);
@@ -383,7 +386,7 @@ async function hadDump({ restic }: Session): Promise<boolean> {
  * writes files, because restic would save whatever it has read when a pipe ends.
  */
 function writeDump(
-  { clock, run, session, warnings }: Attempt,
+  { clock, missing, run, session, warnings }: Attempt,
   spec: UnitSpec,
   work: Work,
   directory: string,
@@ -395,11 +398,16 @@ function writeDump(
       // The image's user is unknown. Only root can reach the directory on the machine.
       await chmod(directory, 0o777);
       let hashOfMissing: Hash | undefined;
-      const output = async (names: Buffer): Promise<void> =>
-        void (hashOfMissing ??= createHash('sha256')).update(names);
+      let printed = '';
+      const output = async (names: Buffer): Promise<void> => {
+        (hashOfMissing ??= createHash('sha256')).update(names);
+        if (printed.length < maxLoadOutput) printed += names;
+      };
       const partialWarning = await session.runOnce(what, spec, { signal, output, tolerated: partialCode });
       if (partialWarning === undefined) return [];
       warnings.push(partialWarning);
+      // A list that was cut has more names than a report takes.
+      missing.push(...printed.split('\n').filter(Boolean));
       return hashOfMissing ? [tags.lacks(hashOfMissing.digest('hex'))] : [];
     }
     await using file = await open(`${directory}/${dumpMount.file}`, 'wx', 0o644);
@@ -509,5 +517,6 @@ async function finish(at: Attempt): Promise<Progress> {
   return {
     ...(obsolete.length > 0 ? (await resultOf(at)).progress : progress),
     ...(problems.length > 0 && { problem: problems.join('. ') }),
+    ...reportOfMissing([...new Set(at.missing)]),
   };
 }

@@ -26,7 +26,7 @@ import {
   maxLoadOutput,
   partialCode,
 } from '#plan/backups/dumps.ts';
-import { maxMissing } from '#plan/backups/missing-databases.ts';
+import { maxMissing, reportOfMissing, shownName } from '#plan/backups/missing-databases.ts';
 import { joinWarnings } from '#model/backups/backups.ts';
 import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { specForLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
@@ -47,9 +47,6 @@ const unloadedDump = 'photoncloud.dump';
 const lostList = 'photoncloud.damaged';
 
 const checkOuterEveryMs = 50;
-
-/** Returns the name of a database, shortened and without control characters: an app may have chosen it. */
-const shownName = (name: string): string => name.replaceAll(/\p{Cc}/gu, '?').slice(0, 64);
 
 const failsIfTrusted = (database: string): string => `${shownName(database)} does not load even if it is trusted`;
 
@@ -83,12 +80,23 @@ const nodeErrorCodes: readonly ErrorCode[] = [
 export const verify = (context: BackupContext, run: OrderRun): Promise<Progress> =>
   reportingCause(run, () => checkBackup(context, run));
 
+/** A dump has loaded only in part. `missing`: the databases that have not; empty if more than those has failed. */
+class PartlyLoaded extends PhotonError {
+  readonly missing: readonly string[];
+
+  constructor(message: string, missing: readonly string[]) {
+    super('process_failed', message);
+    this.missing = missing;
+  }
+}
+
 /** Runs a verification or a replay. Before it throws, it reports whether the backup may be the cause. */
 export async function reportingCause(run: OrderRun, check: () => Promise<Progress>): Promise<Progress> {
   try {
     return await check();
   } catch (thrown) {
-    run.report({ inconclusive: isInconclusive(thrown) });
+    const missing = thrown instanceof PartlyLoaded ? thrown.missing : [];
+    run.report({ inconclusive: isInconclusive(thrown), ...reportOfMissing(missing) });
     throw thrown;
   }
 }
@@ -119,16 +127,18 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
   const filled = await fill(context, run, session, snapshot, { volumes, isScratch: true });
   const { problem, ...result } = filled.result;
   const partial = `the dump loads only in part: ${problem}`;
-  if (problem !== undefined && filled.untrusted.length === 0) throw new PhotonError('process_failed', partial);
+  if (problem !== undefined && filled.untrusted.length === 0)
+    throw new PartlyLoaded(partial, filled.areAll ? filled.missing : []);
   const checked = await checkFiles(run, session, snapshot, { ...filled, result });
 
   // The app's code may take over such a load, and read the whole dump. So each database gets a new container and new
   // volumes, and only its exit code counts.
-  for (const database of filled.untrusted) {
+  for (const [index, database] of filled.untrusted.entries()) {
     await context.scratch.remove((order) => order === run.order.order_id);
     const alone = await fill(context, run, session, snapshot, { volumes, isScratch: true, trusted: [database] });
+    // The later ones have not been shown to load either.
     if (alone.result.problem !== undefined)
-      throw new PhotonError('process_failed', `${partial}. ${failsIfTrusted(database)}`);
+      throw new PartlyLoaded(`${partial}. ${failsIfTrusted(database)}`, filled.untrusted.slice(index));
   }
   return checked;
 }
@@ -396,7 +406,7 @@ interface Filling {
 /**
  * Restores a snapshot into scratch directories, and loads its dump if it has one. In the returned object, `shown` opens
  * the directories of `volumes`, `copied` has the SQLite files that came from a consistent copy, `result.problem` names
- * the databases that failed to load and the skipped files, and `missing` and `untrusted` are those of `LoadFailures`.
+ * the databases that failed to load and the skipped files, and the other fields are those of `LoadFailures`.
  */
 async function fill(
   context: BackupContext,

@@ -360,7 +360,7 @@ test('objects of PostgreSQL that need the superuser load if their database is tr
   const { code, stderr, stdout } = await copy(postgres, restored, { trusted: ['s'] });
   assert.equal(code, partialCode, stderr);
   assert.match(stderr, /^the database it's is incomplete.* --trust DATABASE\n$/);
-  assert.deepEqual(failuresIn(stdout), { missing: ["it's"], untrusted: ["it's"] });
+  assert.deepEqual(failuresIn(stdout), { missing: ["it's"], untrusted: ["it's"], areAll: true });
 });
 
 test('a scratch server of PostgreSQL with a trusted database gets no other one', async () => {
@@ -443,7 +443,7 @@ test('MariaDB gets back a sequence of another database between two strings if it
 
   const { code, stderr, stdout } = await copy(mariadb, verified);
   assert.equal(code, partialCode, stderr);
-  assert.deepEqual(failuresIn(stdout), { missing: ['a', 'b'], untrusted: ['a', 'b'] }, stderr);
+  assert.deepEqual(failuresIn(stdout), { missing: ['a', 'b'], untrusted: ['a', 'b'], areAll: true }, stderr);
 });
 
 test("MariaDB leaves out the accounts that it ignores, and the entrypoint's user stays restricted", async () => {

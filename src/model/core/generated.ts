@@ -2145,6 +2145,10 @@ export interface Backup {
      */
     failed_at?: Timestamp;
     /**
+     * It lacks databases, or its verification has failed, but only for databases that the stack of its `run` does not need.
+     */
+    serves_run?: boolean;
+    /**
      * When a node first listed it, if the controller did not record its creation. Its time is then unconfirmed.
      */
     found_at?: Timestamp;
@@ -5761,7 +5765,7 @@ export interface OrderStatus {
    */
   was_repeated?: boolean;
   /**
-   * After a restore: the databases that the dump lacks, or that did not load.
+   * The databases that the dump lacks, or that did not load. After a backup or a verification, it is absent unless nothing else has failed.
    */
   missing_databases?: DatabaseNames;
   /**
@@ -7383,6 +7387,10 @@ export interface CommitAttempt {
    * Why it has failed, or waits.
    */
   message?: string;
+  /**
+   * With `deployed`: its deployment has continued without the backup that should precede it.
+   */
+  lacks_backup?: boolean;
   /**
    * The version of the secret with its findings, warnings and errors, which may quote variables. `commitNotes` reads it.
    */

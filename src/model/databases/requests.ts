@@ -1,4 +1,5 @@
-// The databases that an app asks for, and the secrets with their URLs.
+// The databases that an app asks for, their names, and the secrets with their URLs.
+import { sha256Hex } from '#model/core/digest.ts';
 import type { Service } from '#model/core/generated.ts';
 import { type SecretId, secretScopeOf } from '#model/secrets/secrets.ts';
 
@@ -13,6 +14,15 @@ export interface Database {
 /** Returns the name of a service without its stack. */
 export const shortNameOf = ({ name, stack }: Pick<Service, 'name' | 'stack'>): string =>
   name.slice(stack === undefined ? 0 : stack.length + 1);
+
+/**
+ * Returns a database's name in its server: `app_STACK_NAME`, shortened with a hash if it is too long. It is unique, as
+ * stacks and names have no underscore, and the prefix avoids the server's own names.
+ */
+export function sqlNameOf({ name, stack }: Omit<Database, 'server'>): string {
+  const whole = ['app', ...(stack === undefined ? [] : [stack]), name].join('_');
+  return whole.length <= 60 ? whole : `${whole.slice(0, 26)}__${sha256Hex(whole).slice(0, 32)}`;
+}
 
 /** Returns the databases that an app asks for. */
 export function requestedDatabasesOf(app: Service): (Database & { env: string })[] {

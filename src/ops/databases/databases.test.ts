@@ -11,7 +11,8 @@ import { collect, opContext, putAs, type TestOpContext } from '#ops/testing/cont
 import { putArchive, withController } from '#ops/testing/databases.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { explainChange } from '#plan/databases/change.ts';
-import { jobNameOf, newServer, sqlNameOf } from '#plan/databases/records.ts';
+import { sqlNameOf } from '#model/databases/requests.ts';
+import { jobNameOf, newServer } from '#plan/databases/records.ts';
 
 const time = '2026-12-01T00:00:00Z';
 const resources = { cpu_millicores: 500, memory_bytes: 2 ** 29 };

@@ -23,12 +23,11 @@ import {
   newLogin,
   type Server,
   serverOf,
-  sqlNameOf,
   urlOf,
   withDatabases,
 } from '#plan/databases/records.ts';
 import { policyIdOf } from '#plan/network/policies/policy-payer.ts';
-import { type Database, requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
+import { type Database, requestedDatabasesOf, sqlNameOf, urlSecretOf } from '#model/databases/requests.ts';
 import { checkWritten } from './steps.ts';
 
 /** What the databases of some apps need. The caller writes it, and gives each job a run. */

@@ -12,7 +12,8 @@ import { archivesOf, describeWindow, msOf, outsideWindow, type Point, windowsOf 
 import { isRemote } from '#plan/backups/repository.ts';
 import { hasVersionOf, whyNoArchive } from '#plan/databases/archive.ts';
 import { recordsIn } from '#plan/databases/change.ts';
-import { databasesOn, newServer, type Server, sqlNameOf } from '#plan/databases/records.ts';
+import { sqlNameOf } from '#model/databases/requests.ts';
+import { databasesOn, newServer, type Server } from '#plan/databases/records.ts';
 import {
   inheritedByCopy,
   keptNameOf,

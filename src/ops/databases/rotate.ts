@@ -21,10 +21,9 @@ import {
   databasesOn,
   newLogin,
   type Server,
-  sqlNameOf,
   urlOf,
 } from '#plan/databases/records.ts';
-import type { Database } from '#model/databases/requests.ts';
+import { type Database, sqlNameOf } from '#model/databases/requests.ts';
 import {
   restartsForPassword,
   type RotationPhase,
@@ -67,8 +66,7 @@ export async function startDatabaseRotation(
       next: advise`To list them: ${commandFor('listDatabases')}`,
     });
   const names = databases.map(sqlNameOf);
-  const namesIn = ({ rotation }: DatabaseChange) =>
-    rotation?.databases.map((database) => sqlNameOf({ ...database, server: name }));
+  const namesIn = ({ rotation }: DatabaseChange) => rotation?.databases.map(sqlNameOf);
   const last = await readLastChange(context, name, (open) => sameJson(namesIn(open), names));
   if (last.change && last.change.outcome === undefined)
     return { request_id: last.change.request_id, under_way: true, databases: names };

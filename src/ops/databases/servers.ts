@@ -11,7 +11,7 @@ import {
 } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Resources, Service, ServiceInstance } from '#model/core/generated.ts';
-import { urlSecretOf } from '#model/databases/requests.ts';
+import { sqlNameOf, urlSecretOf } from '#model/databases/requests.ts';
 import type { SecretContent, SecretId } from '#model/secrets/secrets.ts';
 import { type Manifest, manifestOf } from '#ops/write/manifest.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -32,7 +32,6 @@ import {
   newServer,
   type Server,
   serverOf,
-  sqlNameOf,
   withAllowedStack,
 } from '#plan/databases/records.ts';
 import { archiveFindings, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';

@@ -19,6 +19,7 @@ import { isInherited, isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
 import { hasForeignBackup } from './second-writer.ts';
 import { assignmentOf, isMoving } from './slot-data.ts';
+import { isCompleteWithout } from './stack-backups.ts';
 import { runsByWaitingSlot } from './stack-schedule.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
@@ -239,7 +240,7 @@ function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder)
  */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
   const target = order.repository?.target ?? '';
-  const { nowMs } = context.snapshot;
+  const { nowMs, tables } = context.snapshot;
   const { snapshot: newBackup, snapshots: listed, total_bytes: bytes } = status;
   const isListTrusted = !order.repository || !isRemote(order.repository);
 
@@ -260,9 +261,12 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
     const at = timestamp(Math.min(Math.max(parseTimestamp(newBackup.at) ?? 0, startedMs), nowMs));
     // A node must not choose the backup of a stack that it is a part of.
     const { run: _reported, ...saved } = newBackup;
+    const servesRun =
+      saved.lacks !== undefined && isCompleteWithout(tables, running.run, entry.record, status.missing_databases);
     snapshots.unshift({
       ...saved,
       ...(running.run !== undefined && { run: running.run }),
+      ...(servesRun && { serves_run: true }),
       target,
       at,
       ...(bytes !== undefined && { bytes }),
@@ -288,9 +292,14 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
 function fail(attempt: Attempt, problem: string): void {
   const { context, entry, order, running } = attempt;
   if (running.snapshot !== undefined) return end(attempt, entry.record, { snapshot: running.snapshot }, problem);
-  const check = { failed_at: timestamp(context.snapshot.nowMs) };
-  const record = hasFoundFault(attempt) ? withCheck(entry.record, order?.record.snapshot, check) : entry.record;
-  end(attempt, record, { problem });
+  if (!hasFoundFault(attempt)) return end(attempt, entry.record, { problem });
+
+  const { nowMs, tables } = context.snapshot;
+  const { snapshot: id, status } = order?.record ?? {};
+  const run = entry.record.snapshots.find((snapshot) => snapshot.id === id)?.run;
+  const servesRun = isCompleteWithout(tables, run, entry.record, status?.missing_databases);
+  const check = { failed_at: timestamp(nowMs), ...(servesRun && { serves_run: true }) };
+  end(attempt, withCheck(entry.record, id, check), { problem });
 }
 
 /** Checks whether a verification has found a fault of its backup. */

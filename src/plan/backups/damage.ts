@@ -152,6 +152,7 @@ type Snapshot = Backup['snapshots'][number];
 export const unchecked = ({
   failed_at: _failed,
   readable_at: _read,
+  serves_run: _servesRun,
   verified_at: _verified,
   ...snapshot
 }: Snapshot): Snapshot => snapshot;
@@ -160,7 +161,7 @@ export const unchecked = ({
 export function withCheck(
   record: Backup,
   id: string | undefined,
-  check: Pick<Snapshot, 'failed_at' | 'readable_at' | 'verified_at'>,
+  check: Pick<Snapshot, 'failed_at' | 'readable_at' | 'serves_run' | 'verified_at'>,
 ): Backup {
   return {
     ...record,

@@ -232,6 +232,8 @@ export interface LoadFailures {
   missing: string[];
   /** Those of them that may load if they are trusted. Empty if anything else has failed too. */
   untrusted: string[];
+  /** Nothing but these databases has failed. */
+  areAll: boolean;
 }
 
 /** The caller of a load keeps only so much of its output. */
@@ -244,8 +246,9 @@ export const maxLoadOutput = 65_536;
 export function failuresIn(output: string): LoadFailures {
   const lines = output.split('\n').map((line) => /^(missing|untrusted) (.+)$/s.exec(line) ?? []);
   const missing = lines.flatMap(([, , name]) => name ?? []);
-  const lacksOnlyRights = output.length < maxLoadOutput && lines.every(([, outcome]) => outcome === 'untrusted');
-  return { missing, untrusted: lacksOnlyRights ? missing : [] };
+  const areAll = output.length < maxLoadOutput && missing.length === lines.length;
+  const lacksOnlyRights = areAll && lines.every(([, outcome]) => outcome === 'untrusted');
+  return { missing, untrusted: lacksOnlyRights ? missing : [], areAll };
 }
 
 type AppFields = Pick<Assignment, 'image_digest' | 'resources' | 'revision' | 'run' | 'service' | 'slot' | 'stack'>;

@@ -11,6 +11,14 @@ import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 export const maxMissing = 100;
 const maxNamed = 5;
 
+/** Returns the name of a database, shortened and without control characters: an app may have chosen it. */
+export const shownName = (name: string): string => name.replaceAll(/\p{Cc}/gu, '?').slice(0, 64);
+
+/** Returns the field that reports the failed databases of a backup or a verification; none if it cannot have all. */
+export function reportOfMissing(names: readonly string[]): Pick<OrderStatus, 'missing_databases'> {
+  return names.length > 0 && names.length <= maxMissing ? { missing_databases: names.map(shownName) } : {};
+}
+
 /**
  * Checks whether a backup is from before the last restore that left the slot without some databases, and so may still
  * have one of them. Returns false if no database is missing.

@@ -28,6 +28,7 @@ import {
   approachOf,
   assignmentOf,
   hasInvalidStack,
+  isServedByOthers,
   type Obstacle,
   sourcesOf,
   type Subject,
@@ -398,7 +399,9 @@ function startOfPart(context: PlanContext, subject: Subject, record: Backup, run
   const settings = { ...subject.settings, stops: subject.settings.stops && isOwn };
   const waitedMs = context.snapshot.nowMs - (timeoutStartMs(context, run.started_at) ?? 0);
   const awaitsPause = run.phase !== undefined && run.phase !== 'resuming';
-  const isBroken = isOwn && run.trigger === 'deployment' && waitedMs >= deploymentPatienceMs && !awaitsPause;
+  // The files of a member that is not ready may lack what the others have.
+  const mayStop = isOwn && !isServedByOthers(context.snapshot.tables, subject.service.name);
+  const isBroken = mayStop && run.trigger === 'deployment' && waitedMs >= deploymentPatienceMs && !awaitsPause;
   return startOf(context, { ...subject, settings, isBroken }, record, { task: 'backup', snapshot: undefined });
 }
 

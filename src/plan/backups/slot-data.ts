@@ -77,6 +77,14 @@ export function sourcesOf(
   );
 }
 
+/** Checks whether a service replicates its data, and a member without backups is ready, so that the data still changes. */
+export function isServedByOthers({ instances, services }: ClusterTables, service: string): boolean {
+  if (!replicatedVolumeOf(services.get(service)?.record.run)) return false;
+  return [...(instances.get(service)?.values() ?? [])].some(
+    ({ record }) => record.slot !== 0 && record.state === 'ready',
+  );
+}
+
 /**
  * Returns the assignment of a slot's instance on the node that has its data, or undefined. Of several, it returns the
  * one with the lowest instance id. Job tasks and unmanaged assignments do not count.

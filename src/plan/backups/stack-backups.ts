@@ -2,7 +2,7 @@
 // Guarantees: a backup is complete only if a controller has recorded an undamaged snapshot of each part in that run.
 import type { Backup, Service, StackBackup } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { requestedDatabasesOf } from '#model/databases/requests.ts';
+import { requestedDatabasesOf, sqlNameOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';
 import { firstFormatWithDeployments } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -107,7 +107,7 @@ export function wholeBackupOf({ backups }: Pick<ClusterTables, 'backups'>, recor
     const slot = backups.get(part.service)?.get(String(part.slot))?.record;
     if (!slot) return part.saved ? { ...part, snapshot: part.saved } : part;
 
-    const snapshot = slot.snapshots.find((candidate) => candidate.run === run && isUsable(slot, candidate));
+    const snapshot = slot.snapshots.find((candidate) => candidate.run === run && isUsableForRun(slot, candidate));
     return snapshot ? { ...part, snapshot } : part;
   });
 
@@ -138,6 +138,34 @@ export function newestWhole(tables: ClusterTables, stack: string, at?: string): 
 /** Checks whether a controller has recorded a snapshot, and nothing has found it incomplete or damaged. */
 export function isUsable(slot: Backup, snapshot: Snapshot): boolean {
   return (snapshot.found_at ?? snapshot.lacks ?? snapshot.failed_at) === undefined && !isDamaged(slot, snapshot);
+}
+
+function isUsableForRun(slot: Backup, snapshot: Snapshot): boolean {
+  return snapshot.serves_run ? snapshot.found_at === undefined && !isDamaged(slot, snapshot) : isUsable(slot, snapshot);
+}
+
+/**
+ * Checks whether the backup of a stack is complete without these databases of a server. The stack's own server may be
+ * restored as a whole, so there it needs all databases except those of other stacks.
+ */
+export function isCompleteWithout(
+  tables: ClusterTables,
+  run: string | undefined,
+  { service, slot }: Backup,
+  missing: readonly string[] | undefined,
+): boolean {
+  const [stack = '', id = ''] = run?.split('/') ?? [];
+  const parts = tables.stackBackups.get(stack)?.get(id)?.record.parts;
+  const needed = parts?.find((part) => slotName(part) === `${service}/${slot}`)?.databases;
+  const server = tables.services.get(service)?.record;
+  if (!missing?.length || !needed || !server) return false;
+  if (server.stack !== stack) return needed.every((name) => !missing.includes(sqlNameOf({ name, stack })));
+
+  const ofOthers = servicesOf(tables, stack).flatMap(({ metadata, run: job }) => {
+    const [serverName, scope] = metadata?.[marker]?.split('/') ?? [];
+    return serverName === service && scope !== stack ? (job?.env?.['DATABASE'] ?? []) : [];
+  });
+  return missing.every((name) => ofOthers.includes(name));
 }
 
 /** Users see times in whole seconds. */
@@ -201,6 +229,7 @@ export function stateOfPart(
   const run = runOf(record);
   const { backup: attempt, running, snapshots = [] } = backups.get(part.service)?.get(String(part.slot))?.record ?? {};
   if (running?.run === run) return 'runs';
+  if (snapshots.some((snapshot) => snapshot.run === run && snapshot.serves_run)) return 'saved';
   if (attempt?.run === run) return attempt.problem === undefined ? 'saved' : { problem: attempt.problem };
   return snapshots.some((snapshot) => snapshot.run === run && snapshot.found_at === undefined) ? 'saved' : 'waits';
 }

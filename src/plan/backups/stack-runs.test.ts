@@ -149,6 +149,49 @@ test("a run has the stack's databases on another server, and never stops that or
   assert.ok(wholeBackupOf({ backups: visible }, record).isComplete);
 });
 
+/** Returns a cluster whose stacks `shop` and `blog` have a database on the server `shop-main` of the stack `owner`. */
+function withSharedServer(owner?: string): StackCluster {
+  const server = serverNamed('shop-main', owner);
+  const web = shopService('web', { databases: [{ server: 'shop-main', env: 'URL' }] });
+  const cluster = new StackCluster([server.service, web]);
+  for (const stack of ['shop', 'blog'])
+    cluster.put('service', databaseJobOf(server, { server: 'shop-main', stack, name: 'web' }));
+  return cluster;
+}
+
+test('the backup of a stack needs only its own databases of a shared server', () => {
+  const isCompleteWithout = (missing: string[], owner?: string): boolean => {
+    const cluster = withSharedServer(owner);
+    cluster.missing = ({ app }) => (app?.service === 'shop-main' ? missing : undefined);
+    cluster.ends = ({ app, task }) => (app?.service === 'shop-main' && task === 'verify' ? 'failed' : 'done');
+    cluster.backUp();
+    assert.match(cluster.tables.backups.get('shop-main')?.get('0')?.record.backup?.problem ?? '', /is incomplete/);
+    return cluster.newest().isComplete;
+  };
+
+  assert.equal(isCompleteWithout(['app_blog_web', 'manual']), true);
+  assert.equal(isCompleteWithout(['app_blog_web', 'app_shop_web']), false);
+  assert.equal(isCompleteWithout([]), false);
+  assert.equal(isCompleteWithout(['app_blog_web'], 'shop'), true);
+  assert.equal(isCompleteWithout(['manual'], 'shop'), false);
+});
+
+test('the failed verification of a shared server counts for a stack unless only databases of others do not load', () => {
+  const isCompleteAfter = (missing: string[] | undefined): boolean => {
+    const cluster = withSharedServer();
+    cluster.backUp();
+    cluster.missing = () => missing;
+    cluster.ends = () => 'failed';
+    const request = { service: 'shop-main', slot: '0', request_id: 'a', task: 'verify' } as const;
+    cluster.put('backup-request', { ...request, created_at: timestamp(cluster.nowMs) }, 'shop-main', 'a');
+    cluster.settle();
+    assert.notEqual(cluster.snapshotsOf('shop-main')[0]?.failed_at, undefined);
+    return cluster.newest().isComplete;
+  };
+
+  assert.deepEqual([['app_blog_web'], ['app_shop_web'], undefined].map(isCompleteAfter), [true, false, false]);
+});
+
 test('a damaged part, or one that only a node has reported, makes its backup incomplete', () => {
   for (const flaw of [{ failed_at: '2026-12-01T00:00:00Z' }, { found_at: '2026-12-01T00:00:00Z' }]) {
     const cluster = new StackCluster();

@@ -4,8 +4,8 @@ import { type Advice, advise, commandFor, commandName } from '#model/core/advice
 import { dataVolumes, replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 import type { Backup, Service, Volume } from '#model/core/generated.ts';
 import { commandOf, runsDatabase } from '#plan/volumes/database-detection.ts';
-import { consumersOfDatabase, databasesOn, isOfDatabase, sqlNameOf } from './records.ts';
-import { type Database, requestedDatabasesOf, shortNameOf } from '#model/databases/requests.ts';
+import { consumersOfDatabase, databasesOn, isOfDatabase } from './records.ts';
+import { type Database, requestedDatabasesOf, shortNameOf, sqlNameOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';
 import { memberCounts } from './replicas.ts';
 

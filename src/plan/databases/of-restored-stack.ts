@@ -9,7 +9,7 @@ import { hasStackStopped, whyAbandoned } from '#plan/moves/together.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { movesOf } from '#plan/volumes/move-record.ts';
 import { databaseRestoreFrom } from './from-backup.ts';
-import { sqlNameOf } from './records.ts';
+import { sqlNameOf } from '#model/databases/requests.ts';
 import { keptNameOf } from './restore-steps.ts';
 
 type Database = NonNullable<NonNullable<Move['restore']>['databases']>[number];
@@ -48,7 +48,7 @@ function nextStep(
   const change = tables.databaseChanges.get(serverName);
   const failure = (problem: string) => ({ database: { ...database, problem: problem.slice(0, 1000) } });
   if (!server || stack === undefined) return failure(`${serverName} or ${move.service} is deleted or invalid`);
-  const sqlName = sqlNameOf({ server: serverName, stack, name });
+  const sqlName = sqlNameOf({ stack, name });
 
   if (id !== undefined) {
     const keptAs = keptNameOf(id, sqlName);

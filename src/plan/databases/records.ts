@@ -4,7 +4,7 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Resources, SecretUse, Service } from '#model/core/generated.ts';
 import { marker } from '#model/databases/marker.ts';
-import { type Database, requestedDatabasesOf, shortNameOf, urlSecretOf } from '#model/databases/requests.ts';
+import { type Database, requestedDatabasesOf, shortNameOf, sqlNameOf, urlSecretOf } from '#model/databases/requests.ts';
 import { secretScopeOf, type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
@@ -74,15 +74,6 @@ export function databasesOn(server: Service, services: Iterable<Service>): Datab
 }
 
 const idOf = ({ name, server, stack }: Database): string => `${server}/${secretScopeOf(stack)}/${name}`;
-
-/**
- * Returns a database's name in its server: `app_STACK_NAME`, shortened with a hash if it is too long. It is unique, as
- * stacks and names have no underscore, and the prefix avoids the server's own names.
- */
-export function sqlNameOf({ name, stack }: Database): string {
-  const whole = ['app', ...(stack === undefined ? [] : [stack]), name].join('_');
-  return whole.length <= 60 ? whole : `${whole.slice(0, 26)}__${sha256Hex(whole).slice(0, 32)}`;
-}
 
 /** Returns the name of the job that creates a database. A hash keeps it unique, although the rest may be shortened. */
 export function jobNameOf(database: Database): string {

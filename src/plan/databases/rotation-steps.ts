@@ -21,8 +21,8 @@ import { withVersions } from '#plan/secrets/versions.ts';
 import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { withKeptImage } from './kept-image.ts';
-import { databasesOn, jobNameOf, loginsSecretOf, type Server, sqlNameOf } from './records.ts';
-import { type Database, urlSecretOf } from '#model/databases/requests.ts';
+import { databasesOn, jobNameOf, loginsSecretOf, type Server } from './records.ts';
+import { type Database, sqlNameOf, urlSecretOf } from '#model/databases/requests.ts';
 
 type Rotation = NonNullable<DatabaseChange['rotation']>;
 

@@ -4,8 +4,8 @@ import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { SecretUse, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { marker } from '#model/databases/marker.ts';
-import { requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
-import { jobNameOf, sqlNameOf } from './records.ts';
+import { requestedDatabasesOf, sqlNameOf, urlSecretOf } from '#model/databases/requests.ts';
+import { jobNameOf } from './records.ts';
 import { restartsForPassword } from './rotation-steps.ts';
 
 /** Returns the database that a job of `databaseJobOf` creates, in words. */

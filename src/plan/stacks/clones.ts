@@ -5,14 +5,14 @@ import { shortened } from '#model/apps/unit-names.ts';
 import type { Run, Service, Stack } from '#model/core/generated.ts';
 import { withoutUndefined } from '#model/core/json.ts';
 import { defaultHostOf } from '#model/ingress/base-domain.ts';
-import { requestedDatabasesOf } from '#model/databases/requests.ts';
+import { requestedDatabasesOf, sqlNameOf } from '#model/databases/requests.ts';
 import { defaultIn } from '#model/stacks/defaults.ts';
 import { nameInStack } from '#model/stacks/names.ts';
 import { isServiceVariable } from '#model/stacks/rules.ts';
 import { dataOf } from '#plan/backups/slot-data.ts';
 import type { Part } from '#plan/backups/stack-backups.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { isOfDatabase, maxServerNameLength, sqlNameOf } from '#plan/databases/records.ts';
+import { isOfDatabase, maxServerNameLength } from '#plan/databases/records.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
 import { type Overrides, overridesOf } from './overrides.ts';
 

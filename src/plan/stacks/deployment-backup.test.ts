@@ -196,6 +196,73 @@ test('a lost node stops a deployment only if it has all data of an updated servi
   ]);
 });
 
+/** Returns a cluster with a replicated database, whose member 0 has the part of a backup. */
+function withMembers(): StackCluster {
+  const volumes = [{ source: 'shop_db', target: '/data', per_slot: true, replicated: true }];
+  const subsets = [{ name: 'primary', path: '/primary' }];
+  const cluster = new StackCluster([shopService('web')]);
+  cluster.put('service', shopService('web', { placement: { constraints: ['node.id==n0'] } }));
+  for (const node of ['n1', 'n2', 'n3']) cluster.addNode(node, { api_port: 9102 });
+  const placement = { constraints: ['node.id!=n0'] };
+  cluster.put(
+    'service',
+    shopService('db', { replicas: 3, placement, subsets, run: { image: 'postgres:17', volumes } }),
+  );
+  cluster.settle();
+  cluster.put('instance', { ...(cluster.instances('shop-db')[0] ?? assert.fail()), subset: 'primary' });
+  cluster.settle();
+  assert.equal(cluster.instances('shop-db').length, 3);
+  return cluster;
+}
+
+test('a deployment fails if member 0 of a replicated database is on a lost node', () => {
+  const cluster = withMembers();
+  cluster.die(cluster.tables.volumes.get('shop-db')?.get('0')?.record.node_id ?? assert.fail());
+  cluster.wait(600);
+  cluster.wait(600);
+  const { advice = '', state } = deploy(cluster)();
+  assert.equal(state, 'rolling_back');
+  assert.match(advice, /--no-backup/);
+});
+
+test('the files of a member that is not ready are no backup of a replicated database', () => {
+  const cluster = withMembers();
+  const member = cluster.instances('shop-db').find(({ slot }) => slot === 0) ?? assert.fail();
+  cluster.becomesReady = ({ service, slot }) => service !== 'shop-db' || slot !== 0;
+  cluster.put('instance', { ...member, state: 'starting' });
+  const status = deploy(cluster);
+  cluster.wait(20);
+  assert.equal(status().state, 'backing_up');
+  cluster.wait(600);
+  assert.equal(status().state, 'rolling_back');
+});
+
+test('a deployment names the flag while it waits for another backup or a prune, but not for its own backup', () => {
+  const messageOf = (occupy: (cluster: StackCluster) => void): string => {
+    const cluster = new StackCluster();
+    cluster.ends = () => undefined;
+    occupy(cluster);
+    return deploy(cluster)().message ?? '';
+  };
+  const prune = (cluster: StackCluster): void => {
+    const target = cluster.tables.backupTargets.get('far')?.record ?? assert.fail();
+    cluster.put('backup-target', { ...target, storage: { type: 's3', location: 'https://s3.example/b' } }, 'far');
+    cluster.endsPrunes = false;
+    cluster.ends = () => 'done';
+    cluster.backUp();
+  };
+
+  assert.match(
+    messageOf(() => {}),
+    /^waiting for the backup [\w-]+$/,
+  );
+  assert.match(
+    messageOf((cluster) => cluster.backUp()),
+    /another backup or a prune.*--no-backup/,
+  );
+  assert.match(messageOf(prune), /another backup or a prune.*--no-backup/);
+});
+
 test('a broken service does not excuse the failed backup of another one', () => {
   const cluster = new StackCluster([shopService('db')]);
   cluster.ends = () => 'failed';

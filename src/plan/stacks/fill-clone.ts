@@ -3,7 +3,7 @@
 // clone runs only after all of it is restored; after a failure it never does.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Move, Service, Stack } from '#model/core/generated.ts';
-import { requestedDatabasesOf } from '#model/databases/requests.ts';
+import { requestedDatabasesOf, sqlNameOf } from '#model/databases/requests.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { dataVolumes, runOfSlot, volumeOfSlot } from '#model/volumes/mounts.ts';
 import { volumeAt, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
@@ -12,7 +12,7 @@ import { runOf, stackBackupsOf, type WholeBackup, whyIncomplete } from '#plan/ba
 import { planAction, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { databaseRestoreFrom } from '#plan/databases/from-backup.ts';
-import { isOfDatabase, sqlNameOf } from '#plan/databases/records.ts';
+import { isOfDatabase } from '#plan/databases/records.ts';
 import { chooseNode, maxParts, type RestorePart } from '#plan/moves/restore-request.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { hasEnded, newMove, slotName } from '#plan/volumes/move-record.ts';

@@ -25,6 +25,9 @@ export function serverNamed(name: string, stack?: string): Server {
 export class StackCluster extends ModelCluster {
   /** How an agent ends a step; undefined: not yet. */
   ends: (order: VolumeOrder) => 'done' | 'failed' | undefined = () => 'done';
+  /** The databases that an agent can neither dump nor load. */
+  missing: (order: VolumeOrder) => string[] | undefined = () => undefined;
+  endsPrunes = true;
   #count = 0;
 
   /** Creates a cluster whose services run on n0, and have their first backup. The stack's schedule is hourly. */
@@ -53,14 +56,18 @@ export class StackCluster extends ModelCluster {
       if (!state) continue;
 
       const saves = task === 'backup' && state === 'done' && (step ?? 'final') === 'final';
-      const snapshot = { id: this.#nextId(), at: timestamp(this.nowMs), content: 'dump' } as const;
+      const missing = this.missing(order);
+      const lacks = missing && { lacks: 'a'.repeat(16) };
+      const snapshot = { id: this.#nextId(), at: timestamp(this.nowMs), content: 'dump', ...lacks } as const;
       const result = state === 'failed' ? { problem: 'the disk is full' } : saves && { snapshot };
-      this.put('volume-order', { ...order, status: { ...(step && { step }), state, ...result } }, node, id);
+      const status = { ...(step && { step }), state, ...result, ...(missing && { missing_databases: missing }) };
+      this.put('volume-order', { ...order, status }, node, id);
     }
   }
 
   #prunes() {
-    return entriesOf(this.tables.backups).some(({ record }) => record.prune) ? this.plan().prunes : [];
+    const hasPrunes = entriesOf(this.tables.backups).some(({ record }) => record.prune);
+    return hasPrunes && this.endsPrunes ? this.plan().prunes : [];
   }
 
   #nextId(): string {

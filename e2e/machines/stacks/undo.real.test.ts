@@ -1,6 +1,8 @@
-// An update of a stack with real PostgreSQL is undone with its data, and that database gets a major upgrade.
+// An update of a stack with real PostgreSQL is undone with its data, and such databases get major upgrades.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
+import type { Volume } from '#model/core/generated.ts';
+import { readRecord } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import {
@@ -9,6 +11,7 @@ import {
   databaseCommands,
   postgres,
   psql,
+  small,
   wait,
 } from '#e2e/machines/databases.ts';
 import { addDatabaseImages } from '#e2e/machines/images.ts';
@@ -155,4 +158,137 @@ test('the PostgreSQL of the compose file is upgraded, and later deployments keep
   await deployed({ app: 2, database: 18 });
   assert.equal(await notes(), `${before}\nupgraded`);
   await on.ctl('backup', 'run', 'shop');
+});
+
+/** Deploys a stack with host access from /srv/STACK, and returns the exit code and the output. */
+async function deployWithAccess(stack: string, services: object): Promise<{ code: number | null; text: string }> {
+  const file = `/srv/${stack}/compose.yaml`;
+  await cluster.first.write(file, JSON.stringify({ services }));
+  const { code, stderr, stdout } = await cluster.admin.ctl([
+    'stack',
+    'deploy',
+    stack,
+    '-f',
+    file,
+    '--allow-host-access',
+    wait,
+  ]);
+  return { code, text: stdout + stderr };
+}
+
+/**
+ * Deploys a server with these fields, upgrades it, and deploys it again. `meanwhile` runs before the upgrade. Returns the
+ * output of the upgrade and of that deployment.
+ */
+async function upgradeWithAccess(stack: string, repository: string, fields: object, meanwhile?: () => Promise<void>) {
+  const server = `${stack}-db`;
+  const deployMajor = (major: number) => {
+    const healthcheck = { test: 'pg_isready -h 127.0.0.1 -U postgres', interval: '1s', start_period: '120s' };
+    const db = {
+      image: `${repository}:${major}`,
+      environment: { POSTGRES_PASSWORD: 'secret' },
+      healthcheck,
+      ...fields,
+    };
+    return deployWithAccess(stack, { db });
+  };
+  const sql = (text: string): Promise<string> => on.inApp(server, psql(text, 'postgresql://postgres@127.0.0.1'));
+
+  const first = await deployMajor(15);
+  assert.equal(first.code, 0, first.text);
+  await sql("CREATE TABLE IF NOT EXISTS notes (text text); INSERT INTO notes VALUES ('before')");
+  const before = await sql('SELECT * FROM notes');
+  await waitFor('the node to report the database', async () => {
+    const record = await readRecord<Volume>(cluster, `volumes/${server}/0`);
+    return record?.databases?.some(({ version }) => version === 15);
+  });
+  assert.match((await deployMajor(18)).text, new RegExp(`db upgrade ${server} ${repository}:18`));
+  await meanwhile?.();
+
+  const upgraded = await on.ctl('db', 'upgrade', server, `${repository}:18`, '--allow-host-access');
+  assert.match(await sql('SHOW server_version'), /^18/);
+  await sql("INSERT INTO notes VALUES ('after')");
+
+  const { code, text } = await deployMajor(18);
+  assert.equal(code, 0, text);
+  assert.equal(await sql('SELECT * FROM notes'), `${before}\nafter`);
+  assert.doesNotMatch(await on.ctl('grant', 'list'), /-dump-|-load-|outdated|unused/);
+  await on.ctl('backup', 'run', stack);
+  await on.ctl('backup', 'verify', server);
+  return { upgraded, deployed: text };
+}
+
+test('a server with bind mounts, a port on loopback and its own user is upgraded, even after a failed attempt', async () => {
+  const { first } = cluster;
+  // The official image lets any user create the socket, and needs no entry for it.
+  const anyUser = 'RUN echo own:x:1234:1234::/tmp:/bin/sh >>/etc/passwd; chmod 1777 /run/postgresql';
+  for (const major of [15, 18])
+    await first.must(`docker build --quiet --tag localhost/own/postgres:${major} -`, {
+      input: `FROM ${postgres(major)}\n${anyUser}\n`,
+    });
+  await first.must('docker build --quiet --tag localhost/own/postgres:16 -', {
+    input: `FROM ${postgres(15)}\nENV POSTGRES_INITDB_ARGS=--unknown\n`,
+  });
+  await first.write('/srv/wiki/init.sql', "CREATE TABLE notes AS SELECT 'first' AS text;");
+  await first.must('install -d -o 1234 -g 1234 /srv/wiki/pgdata; chmod a+r /srv/wiki/init.sql');
+
+  const fields = {
+    user: '1234:1234',
+    ports: ['127.0.0.1:5432:5432'],
+    volumes: ['./pgdata:/var/lib/postgresql/data', './init.sql:/docker-entrypoint-initdb.d/init.sql:ro'],
+  };
+  const { deployed, upgraded } = await upgradeWithAccess('wiki', 'localhost/own/postgres', fields, async () => {
+    const failed = await cluster.admin.ctl([
+      'db',
+      'upgrade',
+      'wiki-db',
+      'localhost/own/postgres:16',
+      '--allow-host-access',
+    ]);
+    assert.equal(failed.code, 1, failed.stderr);
+    assert.match(
+      failed.stdout + failed.stderr,
+      /wiki-db-load-\w+ has failed.*rolls back to localhost\/own\/postgres:15/s,
+    );
+  });
+
+  assert.match(upgraded, /the directory \/srv\/wiki\/pgdata keeps its previous data/);
+  assert.match(deployed, /has its data in the volume wiki_data-\S+, and not in \/srv\/wiki\/pgdata/);
+  assert.equal(await first.must('cd /srv/wiki/pgdata; cat PG_VERSION; find ! -user 1234'), '15\n');
+  await first.must("bash -c ': </dev/tcp/127.0.0.1/5432'");
+});
+
+test('a server with an anonymous volume is upgraded', async () => {
+  const { upgraded } = await upgradeWithAccess('chat', 'localhost/postgres', { ports: ['127.0.0.1:5433:5432'] });
+  const volume = /the volume (\S+) keeps its previous data/.exec(upgraded)?.[1] ?? assert.fail(upgraded);
+  assert.equal(
+    await cluster.first.must(`cat $(docker volume inspect --format {{.Mountpoint}} ${volume})/PG_VERSION`),
+    '15\n',
+  );
+});
+
+test("another database that cannot be dumped on a shared server blocks neither a stack's update nor its undo", async () => {
+  const deployImage = async (image: string): Promise<string> => {
+    const settings = { databases: [{ server: 'main', env: 'URL' }] };
+    const web = { image, init: true, entrypoint: ['sleep', '3600'], 'x-photoncloud': settings };
+    const { code, text } = await deployWithAccess('blog', { web });
+    assert.equal(code, 0, text);
+    return text;
+  };
+  const sql = (text: string): Promise<string> => on.inApp('blog-web', psql(text));
+  await on.ctl('db', 'create', postgres(15), 'main', ...small, wait);
+  await deployImage('localhost/app:1');
+  await sql("CREATE TABLE posts AS SELECT 'first' AS text");
+  await on.ctl('db', 'shell', 'main', '--', '-c', 'CREATE DATABASE closed ALLOW_CONNECTIONS false');
+
+  assert.match(await deployImage('localhost/app:2'), /after the backup deploy-2-/);
+  const verified = await cluster.admin.ctl(['backup', 'verify', 'main']);
+  assert.match(verified.stdout + verified.stderr, /the database closed is left out/);
+
+  await sql('DELETE FROM posts');
+  await on.ctl('stack', 'rollback', 'blog', '--with-data', '--yes');
+  assert.equal(await sql('SELECT * FROM posts'), 'first');
+
+  await on.ctl('db', 'shell', 'main', '--', '-c', 'ALTER DATABASE app_blog_web ALLOW_CONNECTIONS false');
+  assert.equal((await cluster.admin.ctl(['backup', 'run', 'blog'])).code, 1);
 });

@@ -177,7 +177,8 @@ test('a standby whose WAL the primary has deleted clones it again', async () => 
 });
 
 test('the dump of an upgrade accepts only a member that has stopped after the primary', async () => {
-  const { command = [] } = planDatabaseUpgrade(server, server, { id: 'a', node: 'a' })?.dump.run ?? {};
+  const record = { service: 'main', slot: '0', node_id: 'a', sources: [], created_at: '2026-12-01T00:00:00Z' };
+  const { command = [] } = planDatabaseUpgrade(server, server, { id: 'a', slot: record })?.dump.run ?? {};
   const dump = (slot: number): Promise<string> => {
     const options = [
       `--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`,

@@ -124,7 +124,7 @@ This one lets a service read a directory, whichever image and command a deployer
 service: shop
 access: ["read:/srv/photos"]
 later_revisions: true`,
-    byPrograms: ['previous', 'next_versions', 'granted_by', 'granted_at'],
+    byPrograms: ['previous', 'next_versions', 'upgrade', 'granted_by', 'granted_at'],
   },
   stack: {
     summary: 'the backup settings, the source and the history of a compose project',

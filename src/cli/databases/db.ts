@@ -200,9 +200,12 @@ function addChanges(db: Command): void {
     });
   db.command('upgrade <server> <image>')
     .addOption(trustFlag())
-    .runOnService(async (context, server, image, { trust }) => {
+    .addOption(allowFlag())
+    .runOnService(async (context, server, image, { allowHostAccess, trust }) => {
       // Without a request id, the server runs this image already.
-      const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image, trust });
+      const { request_id: id, ...started } = await withConsent(context, { allowHostAccess }, ({ confirmed }) =>
+        context.ops.startDatabaseUpgrade({ server, image, trust, ...(confirmed && { confirmed }) }),
+      );
       if (id !== undefined)
         progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
       const code =
@@ -214,7 +217,7 @@ function addChanges(db: Command): void {
       const suffix = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
       const next =
         unmanaged && id !== undefined
-          ? 'Give it this image in its compose file too; its volume keeps its name there\n'
+          ? 'Give it this image in its compose file too; its mount there now leads to the new volume\n'
           : '';
       printText(
         context,

@@ -145,18 +145,18 @@ test('a renamed server keeps its upgraded volume', async (t) => {
   assert.deepEqual((await service('postgres')).run?.volumes, [mount]);
 });
 
-test('an upgrade that would miss the data or change its owner is refused', async (t) => {
+test('an upgrade that would miss a part of the data is refused', async (t) => {
   const { accepted, context, putDatabases } = await withData(t, 'postgres:14', { version: 14 });
   const upgrade = (tag: string) => startDatabaseUpgrade(context, { server: 'shop-db', image: `localhost/${tag}` });
   await assert.rejects(upgrade('postgres:14.9'), /both open the same data/);
   await assert.rejects(upgrade('postgres:13'), /older version/);
 
-  await accepted(db('postgres:14', { user: '1000' }));
-  await assert.rejects(upgrade('postgres:18'), /runs as the user 1000/);
+  await accepted(db('postgres:14', { volumes: [`data:${path}`, `next:${path}/pg_wal`] }));
+  await assert.rejects(upgrade('postgres:18'), /has not seen its whole database in one of its mounts/);
   await accepted({ ...db('postgres:14'), copy: { image: 'localhost/copy:1', volumes: ['data:/data:ro'] } });
   await assert.rejects(upgrade('postgres:18'), /shop-copy mounts its volume too/);
   await putDatabases({ id: 'db.2', volume: volumeAt('shop_db', path), path, version: 14 });
-  await assert.rejects(upgrade('postgres:18'), /has not seen its database in a volume of the compose file/);
+  await assert.rejects(upgrade('postgres:18'), /has not seen its whole database in one of its mounts/);
 });
 
 test('an image that can open the data, or that does not get it, is deployed', async (t) => {

@@ -165,6 +165,7 @@ const granting = new Set<OperationName>([
   'addGrant',
   'approveCommit',
   'startDatabaseRotation',
+  'startDatabaseUpgrade',
   'pullStack',
   'redeployStack',
   'restoreRevision',

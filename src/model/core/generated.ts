@@ -4086,6 +4086,20 @@ export interface Grant {
    */
   next_versions?: SecretVersion[];
   /**
+   * During an operator's `db upgrade`: what is granted to the other version of the server. The controller exchanges it with the grant's own terms when it switches the version.
+   */
+  upgrade?: {
+    access: HostAccess;
+    /**
+     * Digest of what that version executes.
+     */
+    spec_sha256: Sha256;
+    /**
+     * The image that runs under this digest.
+     */
+    image?: string;
+  };
+  /**
    * The operator.
    */
   granted_by?: string;

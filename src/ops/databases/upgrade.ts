@@ -2,21 +2,22 @@
 // Guarantees: the user writes the jobs, so the roles, grants and quotas of the user decide what they may run and mount.
 import { type Advice, advise, commandFor, textOf } from '#model/core/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { checkGranted } from '#ops/write/grants.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { readValid } from '#ops/store/change.ts';
 import { lastDatabaseOf, upgradableServerOf, whyNotUpgradable } from '#plan/databases/compose-server.ts';
 import { isOfDatabase, type Server } from '#plan/databases/records.ts';
-import { planDatabaseUpgrade, upgradeOf, type UpgradeRequest } from '#plan/databases/upgrade.ts';
+import { planDatabaseUpgrade, type Upgrade, upgradeOf, type UpgradeRequest } from '#plan/databases/upgrade.ts';
 import { unknownImage, wholeImage } from './servers.ts';
-import { writeJobs } from './steps.ts';
+import { writeGrantedJobs } from './upgrade-grants.ts';
 import { readLastChange, requestChange } from './change.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { whyNoReplicas } from '#plan/databases/replicas.ts';
 
-export interface DatabaseUpgradeInput {
+export interface DatabaseUpgradeInput extends Pick<Consent, 'confirmed'> {
   server: string;
   image: string;
   /** The load may give the apps of these databases the rights of the server's administrator. */
@@ -39,10 +40,10 @@ export interface StartedUpgrade {
  */
 export async function startDatabaseUpgrade(
   context: OpContext,
-  { server: name, trust, ...input }: DatabaseUpgradeInput,
+  { confirmed, server: name, trust, ...input }: DatabaseUpgradeInput,
 ): Promise<StartedUpgrade> {
   const image = wholeImage(input.image);
-  const server = await readUpgradable(context, name);
+  const { modRevision, server } = await readUpgradable(context, name);
   const last = await readLastChange(context, name, ({ upgrade }) => upgrade?.image === image);
   if (last.change && last.change.outcome === undefined)
     return { image, request_id: last.change.request_id, under_way: true };
@@ -54,15 +55,21 @@ export async function startDatabaseUpgrade(
       next: advise`To end it: ${commandFor('startDatabaseUpgrade', { server: name, image: server.image })}`,
     });
   if (!isBegun && server.image === image) return { image, under_way: false };
-  const id = context.random.hex(3);
-  if (!isBegun) await writeUpgradeJobs(context, server, image, { id, trusted: trust });
+
+  // The call that confirms the host access must get the same names for the jobs and the volume.
+  const id = sha256Hex(`${name} ${image} ${modRevision} ${last.modRevision}`).slice(0, 6);
+  if (!isBegun) {
+    const upgrade = await planUpgrade(context, server, image, { id, trusted: trust });
+    await writeGrantedJobs(context, server.service, upgrade, confirmed);
+  }
   return { image, ...(await requestChange(context, server.service, last, { request_id: id, upgrade: { image } })) };
 }
 
 /** Reads a server that has upgrades. Throws as `readValid`, and `invalid_argument` for another service. */
-async function readUpgradable(context: OpContext, name: string): Promise<Server> {
-  const server = upgradableServerOf((await readValid(context, 'service', [name])).record);
-  if (server) return server;
+async function readUpgradable(context: OpContext, name: string): Promise<{ modRevision: number; server: Server }> {
+  const { modRevision, record } = await readValid(context, 'service', [name]);
+  const server = upgradableServerOf(record);
+  if (server) return { modRevision, server };
   throw new PhotonError('invalid_argument', 'is not a database server of db create, or the PostgreSQL of a stack', {
     where: `service/${name}`,
     next: 'A newer MariaDB, MySQL, MongoDB or Redis opens the data itself: change the image in its file, and deploy',
@@ -87,13 +94,13 @@ async function checkComposeServer(context: OpContext, server: Server): Promise<S
   return major === undefined ? server : { ...server, version: [major] };
 }
 
-/** Checks that a server can be upgraded to an image, and writes the jobs that dump and load its data. */
-async function writeUpgradeJobs(
+/** Checks that a server can be upgraded to an image, and returns the records of that upgrade. */
+async function planUpgrade(
   context: OpContext,
   server: Server,
   image: string,
   request: UpgradeRequest,
-): Promise<void> {
+): Promise<Upgrade> {
   const from = isOfDatabase(server.service) ? server : await checkComposeServer(context, server);
   const { name, run, stack, stopped } = from.service;
   const refusal = (why: string | Advice): PhotonError =>
@@ -112,9 +119,8 @@ async function writeUpgradeJobs(
   if (obstacle) throw refusal(obstacle);
   const start = stack === undefined ? editCommand('service', name) : commandFor('startStack', { stack });
   if (stopped) throw refusal(advise`it is stopped. Start it first: ${start}`);
-  const node = (await readRecord(context, 'volume', [name, '0']))?.node_id;
-  const upgrade = node === undefined ? undefined : planDatabaseUpgrade(from, to, { ...request, node });
+  const slot = await readRecord(context, 'volume', [name, '0']);
+  const upgrade = slot && planDatabaseUpgrade(from, to, { ...request, slot });
   if (!upgrade) throw refusal('it has no data in a volume of a node');
-  await checkGranted(context, upgrade.server);
-  await writeJobs(context, [upgrade.dump, upgrade.load]);
+  return upgrade;
 }

@@ -32,7 +32,7 @@ import { planLabels } from './traefik.ts';
 import type { Server } from '#plan/databases/records.ts';
 import { refusal } from '#plan/stacks/existing-data.ts';
 import { confine, planServers } from './confine.ts';
-import { withUpgradedData } from './upgraded-data.ts';
+import { readUpgradedVolumes, withUpgradedData } from './upgraded-data.ts';
 
 /** What the store has before a deployment. */
 export interface StoredFacts extends StackFacts {
@@ -144,22 +144,26 @@ async function* convertClone(
 /** Gathers the facts that decide about the existing data of a stack's volumes. */
 async function readVolumeFacts(
   context: StackContext,
-  { bundle, dataOn, ignoreDataOn, stack }: StackRequest,
+  request: StackRequest,
   conversion: Conversion,
   before: { present: readonly Service[]; isTakenOver: boolean },
 ): Promise<LeftFacts> {
+  const { bundle, dataOn, ignoreDataOn, stack } = request;
   const { inactive, project, relative, services } = conversion;
   const { image_volumes: imageVolumes = {}, machine_id: machineId } = bundle;
   const pathsOf = ({ run }: Service) => ownField(imageVolumes, run?.image ?? '') as string[] | undefined;
+  const facts = await readFacts(context, conversion);
+  // The data from before an upgrade must not be found for a mount.
+  const withUpgradedVolume = await readUpgradedVolumes(context, request, before.present, facts.volumes);
 
   return {
     ...before,
-    ...(await readFacts(context, conversion)),
+    ...facts,
     stack,
     machineId,
     dataOn,
     ignoreDataOn,
-    desired: services,
+    desired: services.map(withUpgradedVolume),
     inactive,
     project,
     relative,

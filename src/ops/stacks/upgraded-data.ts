@@ -6,7 +6,6 @@ import type { OpContext } from '#ops/core/context.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { readRecords } from '#ops/store/read.ts';
 import {
-  composeDataVolumeOf,
   lastDatabaseOf,
   upgradableServerOf,
   upgradedMajorOf,
@@ -22,24 +21,45 @@ interface DataFacts {
   volumeFacts: { volumes: readonly Volume[] };
 }
 
+/** Returns a function that gives a converted service its upgraded volume, if it has one. */
+export async function readUpgradedVolumes(
+  context: OpContext,
+  { basis }: StackRequest,
+  services: readonly Service[],
+  volumes: readonly Volume[],
+): Promise<(converted: Service) => Service> {
+  const moves = basis.type === 'rollback' ? await readRecords(context, 'move') : [];
+  return (converted) =>
+    withUpgradedVolume(converted, sourcesInUse(converted, storedOf(converted, services), volumes, moves));
+}
+
 /** Returns the converted services with their upgraded volumes. In a rollback, those keep the image of their upgrade. */
 export async function* withUpgradedData(
   context: OpContext,
-  { basis }: StackRequest,
+  request: StackRequest,
   { conversion, services, volumeFacts }: DataFacts,
 ): AsyncGenerator<MessageEvent, Service[]> {
-  const isRollback = basis.type === 'rollback';
-  const moves = isRollback ? await readRecords(context, 'move') : [];
+  const withVolume = await readUpgradedVolumes(context, request, services, volumeFacts.volumes);
 
   const results: Service[] = [];
   for (const converted of conversion.services) {
-    const stored = services.find(({ name }) => name === converted.name) ?? renamedServerOf(converted, services);
-    const service = withUpgradedVolume(converted, sourcesInUse(converted, stored, volumeFacts.volumes, moves));
-    const image = isRollback && service !== converted && isOlderThanData(service) ? stored?.run?.image : undefined;
+    const service = withVolume(converted);
+    const [upgraded] = sourcesOf(service).filter((source) => !sourcesOf(converted).includes(source));
+    const [replaced] = sourcesOf(converted).filter((source) => !sourcesOf(service).includes(source));
+    // The user may have a backup job for that directory.
+    if (replaced?.startsWith('/'))
+      yield note(`Since its upgrade, ${service.name} has its data in the volume ${upgraded}, and not in ${replaced}`);
+
+    const keepsImage = request.basis.type === 'rollback' && upgraded !== undefined && isOlderThan(service, upgraded);
+    const image = keepsImage ? storedOf(converted, services)?.run?.image : undefined;
     if (image !== undefined) yield note(`${service.name} keeps ${image}, because its data was upgraded`);
     results.push(image === undefined ? service : { ...service, run: { ...service.run, image } });
   }
   return results;
+}
+
+function storedOf(converted: Service, services: readonly Service[]): Service | undefined {
+  return services.find(({ name }) => name === converted.name) ?? renamedServerOf(converted, services);
 }
 
 const sourcesOf = ({ run }: Service): string[] => dataVolumes(run).map(({ source }) => source);
@@ -64,7 +84,7 @@ function sourcesInUse(
   return volumes.flatMap((record) => (record.service === name && lastDatabaseOf(record)?.volume) || []);
 }
 
-function isOlderThanData(service: Service): boolean {
+function isOlderThan(service: Service, upgradedVolume: string): boolean {
   const [major = 0] = upgradableServerOf(service)?.version ?? [];
-  return major < (upgradedMajorOf(composeDataVolumeOf(service)?.source ?? '') ?? 0);
+  return major < (upgradedMajorOf(upgradedVolume) ?? 0);
 }

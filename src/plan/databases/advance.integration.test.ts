@@ -54,7 +54,8 @@ function clusterWithServer(): ModelCluster {
 function requestUpgrade(cluster: ModelCluster, image = 'postgres:18'): void {
   const from = serverIn(cluster);
   const to = serverOf({ ...from.service, run: { ...from.service.run, image } }) ?? assert.fail();
-  const { dump, load } = planDatabaseUpgrade(from, to, { id: 'abcdef', node: 'a' }) ?? assert.fail();
+  const slot = cluster.tables.volumes.get('main')?.get('0')?.record ?? assert.fail();
+  const { dump, load } = planDatabaseUpgrade(from, to, { id: 'abcdef', slot }) ?? assert.fail();
   for (const job of [dump, load]) cluster.put('service', job);
   request(cluster, { upgrade: { image } });
 }

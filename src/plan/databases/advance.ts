@@ -15,6 +15,7 @@ import { upgradableServerOf } from './compose-server.ts';
 import { serverOf } from './records.ts';
 import { nextOfRestore } from './restore-steps.ts';
 import { nextOfRotation } from './rotation-steps.ts';
+import { lastWrites, removeJobs } from './upgrade-grants.ts';
 import { jobsOfUpgrades, nextOfUpgrade } from './upgrade-steps.ts';
 
 const maxTextLength = 1024;
@@ -27,13 +28,10 @@ export function advanceDatabaseChanges(context: PlanContext): void {
     const entry = databaseChanges.get(name);
     if (!entry || invalid.services.has(name)) continue;
     if (!services.has(name))
-      planAction(
-        context,
-        'database_advance',
-        entry.key,
-        'its server was deleted',
-        [entry, ...jobsOfUpgrades(context, entry.record)].map(remove),
-      );
+      planAction(context, 'database_advance', entry.key, 'its server was deleted', [
+        remove(entry),
+        ...removeJobs(context, jobsOfUpgrades(context, entry.record)),
+      ]);
     else if (entry.record.outcome === undefined) advance(context, entry);
   }
 }
@@ -62,8 +60,9 @@ function nextStep(context: PlanContext, change: DatabaseChange): Step {
   const { restore, rotation, service: name, stack, upgrade } = change;
   const entry = snapshot.tables.services.get(name);
   const server = upgrade ? upgradableServerOf(entry?.record) : serverOf(entry?.record);
-  if (!entry || !server || entry.record.stack !== stack)
-    return ending(change, `${name} is no longer a database server of the same stack`);
+  const noServer = ending(change, `${name} is no longer a database server of the same stack`);
+  if (!entry || entry.record.stack !== stack) return noServer;
+  if (!server) return { ...noServer, writes: lastWrites(context, entry.record, jobsOfUpgrades(context, change)) };
 
   const invalidName = [...invalid.services.keys(), ...invalid.partsOf.keys()].find(
     (candidate) => candidate === name || isJobOf(candidate, change),

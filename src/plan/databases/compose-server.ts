@@ -1,11 +1,12 @@
 // The PostgreSQL of a compose file, as `db upgrade` and later deployments see it. Pure.
-// Guarantees: the name of an upgraded volume shows which volume of the file it replaces, and its major version. So the
+// Guarantees: the name of an upgraded volume shows which mount of the file it replaces, and its major version. So the
 // file keeps its own name for the data, even after the previous volume or the stack was deleted.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Run, Service, Volume } from '#model/core/generated.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
-import { hostAccessOf } from '#plan/grants/host-access.ts';
+import { volumeAt, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { parseServerImage, runsPostgres } from '#plan/volumes/database-detection.ts';
 import { anyDatabase } from '#plan/volumes/database-ids.ts';
 import { composePostgres } from './engines.ts';
@@ -14,6 +15,8 @@ import { isOfDatabase, type Server, serverOf, volumeNameOf } from './records.ts'
 type Mount = NonNullable<Run['volumes']>[number];
 
 const home = '/var/lib/postgresql';
+/** Where the image has its volume before version 18. */
+const earlyDataPath = `${home}/data`;
 const upgradedSuffix = /-pg(\d+)-[0-9a-f]{6}$/;
 
 /** Returns a service as a server that `db upgrade` knows. `version` is empty for a tag such as `latest`. */
@@ -25,30 +28,60 @@ export function upgradableServerOf(service: Service | undefined): Server | undef
   return { service, image, engine: composePostgres, version: parseServerImage(image)?.version ?? [] };
 }
 
-/** Returns the mount that has the data: the one in PostgreSQL's home directory, or else the only one. */
-export function composeDataVolumeOf({ run }: Service): Mount | undefined {
+export const isInHome = (path: string): boolean => isWithin(normalizePath(path), home);
+
+/**
+ * Returns the mount in which a slot has used its last database, even if only the image declares that volume. Returns
+ * undefined if the service no longer has it, or if another mount has a part of the data, or is at the home directory.
+ */
+export function composeDataVolumeOf({ run = {} }: Service, slot: Volume | undefined): Mount | undefined {
+  const { path = home, volume } = lastDatabaseOf(slot) ?? {};
   const mounts = dataVolumes(run);
-  const inHome = mounts.filter(({ target }) => isWithin(normalizePath(target), home));
-  const [mount, other] = inHome.length > 0 ? inHome : mounts;
-  return other ? undefined : mount;
+  const { image_volumes: prefix } = run;
+  const anonymous = prefix ? [earlyDataPath, home].map((target) => ({ source: volumeAt(prefix, target), target })) : [];
+  const mount = [...mounts, ...anonymous].find(({ source }) => source === volume);
+  if (!mount) return undefined;
+
+  const otherTargets = mounts.filter((other) => other !== mount).map(({ target }) => normalizePath(target));
+  return otherTargets.some((target) => [home, mount.target].includes(target) || isWithin(target, path))
+    ? undefined
+    : mount;
 }
 
-/** Returns the start of the names of the volumes that replace this one. */
-function baseOf(service: Service, source: string): string {
-  if (source.startsWith(`${service.stack}_`)) return source.replace(upgradedSuffix, '');
-  return volumeNameOf(service, `data-${sha256Hex(source).slice(0, 8)}`);
+/** Returns the start of the names of the volumes that replace the anonymous one of a server. */
+const anonymousBaseOf = (service: Service): string => volumeNameOf(service, 'anonymous');
+
+/** Returns the start of the names of the volumes that replace a mount. It follows from what the file says. */
+function baseOf(service: Service, { origin, source, target }: Mount): string {
+  const prefix = `${service.stack}_`;
+  // A relative path, and a volume that is taken over from Docker Compose, have an origin.
+  const name = origin?.slice(`${service.stack}:`.length) ?? source;
+  const isAnonymous = volumePrefixOf(name) !== undefined || name.startsWith(`${service.name}:`);
+  if (isAnonymous && isInHome(target)) return anonymousBaseOf(service);
+  if (name.startsWith(prefix) && !isAnonymous) return name.replace(upgradedSuffix, '');
+  return `${prefix}data-${sha256Hex(name).slice(0, 8)}`;
 }
 
 /** Returns the mount of an upgraded volume in place of `previous`. From version 18 on, the image mounts the home. */
-function mountOf(source: string, previous: Mount): Mount {
-  const { content: _content, origin: _origin, previous_content: _previousContent, ...fields } = previous;
-  const movesUp = (upgradedMajorOf(source) ?? 0) >= 18 && isWithin(normalizePath(previous.target), home);
-  return { ...fields, source, target: movesUp ? home : previous.target };
+function mountOf(source: string, { per_slot, pool, size_bytes, target }: Omit<Mount, 'source'>): Mount {
+  const movesUp = (upgradedMajorOf(source) ?? 0) >= 18 && isInHome(target);
+  return withoutUndefined<Mount>({ source, target: movesUp ? home : target, per_slot, pool, size_bytes });
+}
+
+/** Returns a run spec with the mount `next` in place of `previous`, which may be an anonymous volume. */
+export function withMount({ volume_paths: paths = [], volumes = [], ...run }: Run, previous: Mount, next: Mount): Run {
+  const index = volumes.indexOf(previous);
+  const otherPaths = paths.filter((path) => ![previous.target, next.target].includes(normalizePath(path)));
+  return {
+    ...run,
+    volumes: index === -1 ? [...volumes, next] : volumes.with(index, next),
+    ...(otherPaths.length > 0 && { volume_paths: otherPaths }),
+  };
 }
 
 /** Returns the mount of the volume that the upgrade with this id fills. */
 export function upgradedMountOf({ service, version }: Server, previous: Mount, id: string): Mount {
-  return mountOf(`${baseOf(service, previous.source)}-pg${version[0]}-${id}`, previous);
+  return mountOf(`${baseOf(service, previous)}-pg${version[0]}-${id}`, previous);
 }
 
 /** Returns the major version for which an upgrade has filled a volume; undefined for any other volume. */
@@ -63,15 +96,19 @@ export const lastDatabaseOf = (record: Volume | undefined) =>
 
 /** Returns a converted service with the volume among `sourcesInUse` into which an upgrade has loaded its data. */
 export function withUpgradedVolume(service: Service, sourcesInUse: readonly string[]): Service {
-  const previous = composeDataVolumeOf(service);
-  if (!previous || upgradedSuffix.test(previous.source)) return service;
+  const { run = {} } = service;
+  const mounts = dataVolumes(run);
+  const hasHome = mounts.some(({ target }) => [home, earlyDataPath].includes(normalizePath(target)));
+  const anonymous = hasHome ? [] : [{ source: anonymousBaseOf(service), target: earlyDataPath }];
 
-  const base = baseOf(service, previous.source);
-  const source = sourcesInUse.find((name) => upgradedSuffix.test(name) && name.replace(upgradedSuffix, '') === base);
-  if (source === undefined) return service;
-
-  const volumes = (service.run?.volumes ?? []).map((mount) => (mount === previous ? mountOf(source, previous) : mount));
-  return { ...service, run: { ...service.run, volumes } };
+  for (const source of sourcesInUse.filter((name) => upgradedSuffix.test(name))) {
+    const base = source.replace(upgradedSuffix, '');
+    const previous = [...mounts, ...anonymous].find(
+      (mount) => !upgradedSuffix.test(mount.source) && baseOf(service, mount) === base,
+    );
+    if (previous) return { ...service, run: withMount(run, previous, mountOf(source, previous)) };
+  }
+  return service;
 }
 
 /** What decides whether the server of a compose file can be upgraded. */
@@ -84,14 +121,11 @@ export interface ComposeServerFacts {
 
 /** Returns why `db upgrade` cannot move the data of a compose file's server to a new volume. */
 export function whyNotUpgradable(service: Service, { services, volumes }: ComposeServerFacts): string | undefined {
-  const { name, replicas = 1, run = {} } = service;
-  if (hostAccessOf(run).length > 0) return 'it has host access, which its jobs would lack';
+  const { name, replicas = 1 } = service;
   if (replicas > 1 || volumes.length > 1) return 'it has several instances';
-  if (!/^(postgres|root|0)(:|$)/.test(run.user ?? 'root')) return `it runs as the user ${run.user}`;
 
-  const source = composeDataVolumeOf(service)?.source;
-  if (source === undefined || lastDatabaseOf(volumes[0])?.volume !== source)
-    return 'its node has not seen its database in a volume of the compose file';
+  const source = composeDataVolumeOf(service, volumes[0])?.source;
+  if (source === undefined) return 'its node has not seen its whole database in one of its mounts';
   const sharer = services.find(
     (other) =>
       other.name !== name && !isOfDatabase(other) && other.run?.volumes?.some((mount) => mount.source === source),

@@ -9,7 +9,7 @@ import { withAuthor } from '#plan/grants/authors.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { lastRunOf } from '#plan/apps/services/dependencies.ts';
-import { remove, replace } from '#plan/core/cluster/context.ts';
+import { replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isSlow, mayAnswer } from '#plan/core/observed-instance.ts';
@@ -20,6 +20,7 @@ import { upgradableServerOf } from './compose-server.ts';
 import type { Server } from './records.ts';
 import { isUpgradeJobName, marker } from '#model/databases/marker.ts';
 import { afterUpgrade, planDatabaseUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
+import { grantWritesFor, lastWrites } from './upgrade-grants.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { replicasOf } from '#model/apps/defaults.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
@@ -54,7 +55,8 @@ export function nextOfUpgrade(context: PlanContext, upgrading: Upgrading): Step 
 
   const why = `the server no longer waits for its jobs. See: ${commandLine('explainSubject', { subject: change.service })}`;
   // The runs of a deleted job are stopped, and the server waits for their instances.
-  return { ...ending(change, problemOf(upgrading, why)), writes: jobsOfUpgrades(context, change).map(remove) };
+  const writes = lastWrites(context, entry.record, jobsOfUpgrades(context, change));
+  return { ...ending(change, problemOf(upgrading, why)), writes };
 }
 
 /** Checks whether a run spec mounts the volume that the upgrade fills. */
@@ -126,9 +128,8 @@ function plannedOf(
   { change, server, upgrade: { image } }: Upgrading,
 ): Upgrade | undefined {
   const to = upgradableServerOf({ ...server.service, run: { ...server.service.run, image } });
-  const node = tables.volumes.get(change.service)?.get('0')?.record.node_id;
-  const planned =
-    to && node !== undefined ? planDatabaseUpgrade(server, to, { id: change.request_id, node }) : undefined;
+  const slot = tables.volumes.get(change.service)?.get('0')?.record;
+  const planned = to && slot && planDatabaseUpgrade(server, to, { id: change.request_id, slot });
 
   const comparedFieldsOf = ({ after, kind, metadata, placement, run, stack }: Partial<Service> = {}) => [
     { after, kind, metadata, placement, stack },
@@ -158,7 +159,7 @@ function stopServer(context: PlanContext, upgrading: Upgrading): Step {
     ...ending(change, problemOf(upgrading, `${why}; its data is unchanged`)),
     writes: [
       ...(isStopping && stopped ? [replace(entry, running)] : []),
-      ...jobsOfUpgrades(context, change).map(remove),
+      ...lastWrites(context, running, jobsOfUpgrades(context, change)),
     ],
   });
 
@@ -168,6 +169,8 @@ function stopServer(context: PlanContext, upgrading: Upgrading): Step {
   const lacksMembers = (tables.statuses.get(change.service)?.record.ready ?? 0) < replicasOf(running);
   if (!isStopping && lacksMembers && replicatedVolumeOf(running.run)) return abort('not all of its members are ready');
   if (!planned || (isStopping && !stopped)) return abort('the server or a job was changed meanwhile');
+  const grantWrites = grantWritesFor(context, planned.server);
+  if (!grantWrites) return abort('the grant of the server does not cover the new version');
 
   if (!isStopping)
     return {
@@ -186,7 +189,7 @@ function stopServer(context: PlanContext, upgrading: Upgrading): Step {
     .map((slot) => replace(slot, acceptingNextDatabase(slot.record)));
   return {
     ...waiting({ ...change, phase: 'loading' }, 'starting the dump'),
-    writes: [replace(entry, planned.server), ...runs, ...volumeWrites],
+    writes: [replace(entry, planned.server), ...grantWrites, ...runs, ...volumeWrites],
   };
 }
 
@@ -273,7 +276,7 @@ function finish(
   if (change.phase === 'stopping') delete final.stopped;
   return {
     ...waiting({ ...result, phase: 'settling' }, 'waiting for the server'),
-    writes: [replace(entry, final), ...jobsOfUpgrades(context, change).map(remove)],
+    writes: [replace(entry, final), ...lastWrites(context, final, jobsOfUpgrades(context, change))],
   };
 }
 

@@ -8,9 +8,10 @@ import { replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node, Run, Service } from '#model/core/generated.ts';
-import { normalizePath } from '#model/core/path.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
+import { upgradedMajorOf } from '#plan/databases/compose-server.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/outside-writers.ts';
 import {
@@ -351,7 +352,11 @@ function anonymousMounts(service: Service, facts: ExistingFacts, answers: Answer
   for (const { source, target } of volumes)
     if (volumePrefixOf(source) === undefined) targets.delete(normalizePath(target));
   for (const { path } of tmpfs) targets.delete(normalizePath(path));
-  return [...targets].map((target) => ({ service, target, isWritten: true }));
+  // The volume of an upgrade to PostgreSQL 18 is mounted above the one that it replaces.
+  const upgraded = volumes.find(({ source }) => upgradedMajorOf(source) !== undefined);
+  return [...targets]
+    .filter((target) => !upgraded || !isWithin(target, upgraded.target))
+    .map((target) => ({ service, target, isWritten: true }));
 }
 
 /** Returns the stored record of a service, unless its grant does not cover it. */

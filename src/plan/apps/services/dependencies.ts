@@ -8,6 +8,7 @@ import { dependenciesOf, dependencyFieldOf, desiredOf } from '#model/apps/defaul
 import type { JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { isUpgradeJobName } from '#model/databases/marker.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
+import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { isReady } from '#plan/apps/instances/instance-views.ts';
@@ -80,10 +81,11 @@ export function upgradeWait(
   { name, stack }: Service,
   run: Run,
 ): Explained | undefined {
-  if (!run.volumes) return undefined;
+  if (!run.volumes && run.image_volumes === undefined) return undefined;
+  const isOwn = (source: string): boolean =>
+    isImageVolume(source, { run }) || !!run.volumes?.some((own) => own.source === source);
   const sharesVolume = (job: Pick<Service, 'run' | 'stack'> | undefined): boolean =>
-    job?.stack === stack &&
-    !!job?.run?.volumes?.some(({ source }) => run.volumes?.some((own) => own.source === source));
+    job?.stack === stack && !!job?.run?.volumes?.some(({ source }) => isOwn(source));
   const isDue = (job: string): boolean =>
     sharesVolume(tables.services.get(job)?.record) &&
     [...(tables.jobRuns.get(job)?.values() ?? [])].some(({ record: { state = 'pending' } }) => state === 'pending');

@@ -1,11 +1,11 @@
 #!/bin/sh -e
-# The first job of an upgrade: writes the data of the stopped server to /upgrade/dump. Runs under `sh -e`.
+# The first job of an upgrade: writes the data of the stopped server to `dump` in the new volume. Runs under `sh -e`.
 # Guarantees: a second run fails before it changes a file.
 . ./upgrade-server.sh
 
-# Input: the data directory, whether the server has replicas, and the script of its dump. Without that, the new version
-# reads the files of the previous one.
-: "${data:?}" "${is_replicated?}" "${dump_script?}"
+# Input: the data directory, the path of the new volume, whether the server has replicas, and the script of its dump.
+# Without that, the new version reads the files of the previous one.
+: "${data:?}" "${new_volume:?}" "${is_replicated?}" "${dump_script?}"
 
 # The last checkpoint of a member must be that of a primary's shutdown, which has no WAL between its start and its
 # record.
@@ -17,7 +17,7 @@ if [ "$is_replicated" ]; then
     }
 fi
 
-cd /upgrade
+cd "$new_volume"
 [ -z "$(ls -A)" ]
 mkdir dump
 cd dump

@@ -4,15 +4,21 @@
 . ./upgrade-server.sh
 
 # Input: the data directory, and the script that loads /tmp/dump. Without that, the dump is a copy of the files.
-: "${data:?}" "${load_script?}"
+# `owner` is the user of the server, if the image does not choose it.
+: "${data:?}" "${load_script?}" "${owner?}"
 
 # A server initializes only an empty directory.
 mv "$data/dump" /tmp/
 
-if [ "$load_script" ]; then
-  start_temporary_server
-  sh -ec "$load_script"
-else
-  cp -a /tmp/dump/. "$data"
-  start_temporary_server
-fi
+# The server stops at the end of the subshell.
+(
+  if [ "$load_script" ]; then
+    start_temporary_server
+    sh -ec "$load_script"
+  else
+    cp -a /tmp/dump/. "$data"
+    start_temporary_server
+  fi
+)
+
+[ -z "$owner" ] || chown -hR -- "$owner" "$data"

@@ -1,0 +1,207 @@
+// The PostgreSQL of a compose file is upgraded with its host access. A model cluster carries out what the command writes.
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { stackProject } from '#cli/testing/stack-project.ts';
+import { expect, run } from '#cli/testing/users.ts';
+import type { Grant, Run, Service } from '#model/core/generated.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
+import { startDatabaseUpgrade } from '#ops/databases/upgrade.ts';
+import { readRecords } from '#ops/store/read.ts';
+import { putAs } from '#ops/testing/context.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
+import { recordsIn } from '#plan/databases/change.ts';
+import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
+
+const path = '/var/lib/postgresql/data';
+const image = 'localhost/postgres:18';
+const published = { volumes: [`data:${path}`], ports: ['127.0.0.1:5432:5432'] };
+const bound = { volumes: [`/srv/pgdata:${path}`, '/srv/init.sql:/docker-entrypoint-initdb.d/init.sql:ro'] };
+
+/** Deploys PostgreSQL 14 with these fields, and records that its database is in `source`. */
+async function withServer(t: TestContext, fields: object, source: string, ...flags: string[]) {
+  const shop = await stackProject(t);
+  const { context } = shop;
+  const deploy = (major: number): Promise<string> => {
+    const db = { image: `localhost/postgres:${major}`, ...fields };
+    const file = JSON.stringify({ services: { db }, volumes: { data: null } });
+    return shop.deploy({ 'compose.yaml': file }, '--allow-host-access', ...flags);
+  };
+  await deploy(14);
+
+  const slot = { service: 'shop-db', slot: '0', node_id: 'a', sources: [source], created_at: '2026-12-01T00:00:00Z' };
+  const databases = [{ id: 'db.1', volume: source, path, version: 14 }];
+  await putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), { ...slot, databases });
+
+  /** Returns the requests that an operator has confirmed. */
+  const request = async () => {
+    const input = { server: 'shop-db', image };
+    const needed = await startDatabaseUpgrade(context, input).catch((thrown: unknown) => thrown);
+    if (!(needed instanceof GrantNeeded)) return needed instanceof Error ? assert.fail(needed) : [];
+    await startDatabaseUpgrade(context, { ...input, confirmed: needed.requests.map(({ id }) => id) });
+    return needed.requests;
+  };
+
+  const toModel = async (): Promise<ModelCluster> => {
+    const cluster = new ModelCluster();
+    cluster.addNode('a');
+    for (const secret of await readRecords(context, 'secret')) cluster.put('secret', secret, secret.scope, secret.name);
+    for (const kind of ['grant', 'service', 'database-change'] as const)
+      for (const record of await readRecords(context, kind))
+        cluster.put(kind, record, 'service' in record ? record.service : record.name);
+    cluster.put('volume', { ...slot, databases }, 'shop-db', '0');
+    return cluster;
+  };
+
+  /** Stores the result of the model cluster's upgrade. */
+  const fromModel = async ({ tables }: ModelCluster): Promise<void> => {
+    for (const kind of ['grant', 'service', 'database-change'] as const)
+      for (const { key } of (await context.store.list(prefixOf('demo', kind))).kvs)
+        await context.store.transact([], [{ type: 'delete', key }]);
+    for (const grant of recordsIn(tables.grants)) await putAs(context, keyOf('demo', 'grant', grant.service), grant);
+    assert.deepEqual(await readRecords(context, 'service'), []);
+    await putAs(context, keyOf('demo', 'service', 'shop-db'), tables.services.get('shop-db')?.record ?? assert.fail());
+  };
+  return { ...shop, deploy, fromModel, request, toModel };
+}
+
+const serverIn = ({ tables }: ModelCluster): Service => tables.services.get('shop-db')?.record ?? assert.fail();
+const grantsIn = ({ tables }: ModelCluster): Grant[] => recordsIn(tables.grants);
+const changeIn = ({ tables }: ModelCluster) => tables.databaseChanges.get('shop-db')?.record ?? assert.fail();
+const hostAccessIn = ({ access }: Pick<Grant, 'access'>): string[] =>
+  access.filter((item) => !item.startsWith('data:'));
+
+/** `granted`: the host access of the new version, the dump and the load. */
+const cases: Record<string, { fields: object; source: string; granted: string[][] }> = {
+  'a port on loopback': { fields: published, source: 'shop_data', granted: [['loopback:5432'], [], []] },
+  'bind mounts': { fields: bound, source: '/srv/pgdata', granted: [['read:/srv/init.sql'], ['write:/srv/pgdata'], []] },
+  'only its data in a bind mount': {
+    fields: { volumes: [`/srv/pgdata:${path}`] },
+    source: '/srv/pgdata',
+    granted: [[], ['write:/srv/pgdata'], []],
+  },
+  'its password in a bind mount': {
+    fields: { environment: { POSTGRES_PASSWORD_FILE: '/pw' }, volumes: [`data:${path}`, '/srv/pw:/pw:ro'] },
+    source: 'shop_data',
+    granted: [['read:/srv/pw'], ['read:/srv/pw'], ['read:/srv/pw']],
+  },
+  'a volume of its image': { fields: {}, source: volumeAt('shop_db', path), granted: [] },
+  'an anonymous volume': {
+    fields: { ...published, volumes: [path] },
+    source: volumeAt('shop_db', path),
+    granted: [['loopback:5432'], [], []],
+  },
+};
+
+for (const [name, { fields, granted, source }] of Object.entries(cases)) {
+  test(`a server with ${name} is upgraded, and the next deployment finds the new volume`, async (t) => {
+    const { deploy, fromModel, request, service, toModel } = await withServer(t, fields, source);
+    assert.deepEqual((await request()).map(hostAccessIn), granted);
+
+    const cluster = await toModel();
+    cluster.settle();
+    assert.partialDeepStrictEqual(changeIn(cluster), { outcome: 'done', upgrade: { previous_volume: source } });
+    assert.equal(cluster.instances('shop-db')[0]?.state, 'ready');
+    const [kept = []] = granted;
+    assert.deepEqual(grantsIn(cluster).map(hostAccessIn), kept.length > 0 ? [kept] : []);
+    assert.equal(grantsIn(cluster)[0]?.upgrade, undefined);
+
+    await fromModel(cluster);
+    await deploy(18);
+    const { volume_paths: paths, volumes } = (await service('db')).run ?? {};
+    assert.deepEqual([paths, volumes], [undefined, serverIn(cluster).run?.volumes]);
+    assert.match(volumes?.[0]?.source ?? '', /-pg18-/);
+  });
+
+  test(`if the load fails, a server with ${name} runs again, with its record and its grant`, async (t) => {
+    const { context, request, service, toModel } = await withServer(t, fields, source);
+    const before = [await service('db'), await readRecords(context, 'grant')];
+    await request();
+
+    const cluster = await toModel();
+    cluster.endsWith = (task) => Number(task.service.includes('load'));
+    cluster.settle();
+    assert.match(changeIn(cluster).problem ?? '', /shop-db-load-\w+ has failed/);
+    assert.equal(cluster.instances('shop-db')[0]?.state, 'ready');
+    assert.deepEqual([serverIn(cluster), grantsIn(cluster).map(({ image: _pin, ...grant }) => grant)], before);
+  });
+}
+
+test('after its upgrade, no deployment returns a server to the volume that it has taken over', async (t) => {
+  for (const [volumes, origin] of [
+    [[`data:${path}`], 'shop:shop_data'],
+    [[], `shop:shop-db:${path}`],
+  ] as const) {
+    const { context, deploy, fromModel, request, service, toModel } = await withServer(t, { volumes }, 'old_data');
+    const stored = await service('db');
+    const taken = { source: 'old_data', target: path, external: true, origin };
+    await putAs(context, keyOf('demo', 'service', 'shop-db'), { ...stored, run: { ...stored.run, volumes: [taken] } });
+    const [slot] = await readRecords(context, 'volume');
+    await putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), { ...slot, origins: { [origin]: 'old_data' } });
+    await expect(run(context, ['grant', 'add', 'shop-db', '--allow-host-access']), 0);
+
+    await request();
+    const cluster = await toModel();
+    cluster.settle();
+    await fromModel(cluster);
+    assert.doesNotMatch(await deploy(18), /uses the existing|asks for access/);
+    assert.deepEqual((await service('db')).run?.volumes, serverIn(cluster).run?.volumes);
+    assert.match(serverIn(cluster).run?.volumes?.[0]?.source ?? '', /-pg18-/);
+  }
+});
+
+test('without the flag, the command lists the host access, and writes nothing', async (t) => {
+  const { context } = await withServer(t, bound, '/srv/pgdata');
+  const before = await context.store.list('photoncloud/');
+  await expect(run(context, ['db', 'upgrade', 'shop-db', image]), 2, /shop-db-dump-.*pgdata.*--allow-host-access/s);
+  assert.deepEqual((await context.store.list('photoncloud/')).kvs, before.kvs);
+});
+
+test('the flag grants nothing to a server that was changed since its grant', async (t) => {
+  const { context, service } = await withServer(t, published, 'shop_data');
+  const stored = await service('db');
+  await putAs(context, keyOf('demo', 'service', 'shop-db'), { ...stored, run: { ...stored.run, privileged: true } });
+  const upgrade = run(context, ['db', 'upgrade', 'shop-db', image, '--allow-host-access']);
+  await expect(upgrade, 2, /its host access is not granted.*grant add shop-db/s);
+});
+
+test('a server that is changed after the confirmation is not stopped, and keeps only its own grant', async (t) => {
+  const { context, request, toModel } = await withServer(t, published, 'shop_data');
+  const before = await readRecords(context, 'grant');
+  await request();
+
+  for (const [fields, problem] of [
+    [{ env: { LD_PRELOAD: '/attack' } }, /does not cover the new version; its data is unchanged/],
+    [{ command: ['attack'] }, /is no longer a database server/],
+  ] satisfies [Run, RegExp][]) {
+    const cluster = await toModel();
+    const server = serverIn(cluster);
+    cluster.put('service', { ...server, run: { ...server.run, ...fields } });
+    cluster.settle();
+    assert.match(changeIn(cluster).problem ?? '', problem);
+    assert.deepEqual([serverIn(cluster).stopped, grantsIn(cluster)], [undefined, before]);
+  }
+});
+
+test('a grant for later revisions covers the new version, and stays as it is', async (t) => {
+  const { context, request, toModel } = await withServer(t, bound, '/srv/pgdata', '--later-revisions');
+  const before = await readRecords(context, 'grant');
+  assert.deepEqual((await request()).map(hostAccessIn), [['write:/srv/pgdata']]);
+
+  const cluster = await toModel();
+  cluster.settle();
+  assert.deepEqual([changeIn(cluster).outcome, grantsIn(cluster)], ['done', before]);
+});
+
+test('if its previous record is applied during the dump, a server waits for the job on its anonymous volume', async (t) => {
+  const { request, service, toModel } = await withServer(t, {}, volumeAt('shop_db', path));
+  await request();
+  const cluster = await toModel();
+  cluster.endsWith = () => undefined;
+  cluster.settle();
+
+  cluster.asleep.add('a');
+  cluster.put('service', await service('db'));
+  cluster.settle();
+  assert.deepEqual(cluster.instances('shop-db'), []);
+});

@@ -1,0 +1,57 @@
+// Keeps the grant of a server true to its version during an upgrade, and deletes the grants of its jobs. Pure.
+// Guarantees: a grant gets only terms that an operator has confirmed: its own, or those in its field `upgrade`.
+import type { Grant, Service } from '#model/core/generated.ts';
+import { withoutUndefined } from '#model/core/json.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import { remove, replace } from '#plan/core/cluster/context.ts';
+import { isGrantedAsItIs, requestGap, workloadOfService } from '#plan/grants/grants.ts';
+import { reservedBy } from '#plan/grants/reserved.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import { recordsIn } from './change.ts';
+
+function covers({ reserved }: PlanContext, grant: Grant | undefined, server: Service): boolean {
+  return requestGap(grant, server, workloadOfService(server, reserved)) === undefined;
+}
+
+/** Returns a grant with the terms of the server's other version, if only those cover this record. */
+function exchangedFor(context: PlanContext, grant: Grant, server: Service): Grant | undefined {
+  const { access, image, spec_sha256: spec, upgrade, ...fields } = grant;
+  if (!upgrade || spec === undefined || covers(context, grant, server)) return undefined;
+
+  const own = withoutUndefined<typeof upgrade>({ access, image, spec_sha256: spec });
+  const exchanged = { ...fields, ...upgrade, upgrade: own };
+  return covers(context, exchanged, server) ? exchanged : undefined;
+}
+
+/** Returns the writes after which the grant of a server covers its new version; undefined if there are none. */
+export function grantWritesFor(context: PlanContext, server: Service): RecordWrite[] | undefined {
+  const entry = context.snapshot.tables.grants.get(server.name);
+  if (covers(context, entry?.record, server)) return [];
+
+  const exchanged = entry && exchangedFor(context, entry.record, server);
+  return exchanged && [replace(entry, exchanged)];
+}
+
+/** Returns the writes that delete the jobs of an upgrade with their grants. */
+export function removeJobs({ snapshot }: PlanContext, jobs: readonly Entry<Service>[]): RecordWrite[] {
+  const grants = jobs.flatMap(({ record }) => snapshot.tables.grants.get(record.name) ?? []);
+  return [...jobs, ...grants].map(remove);
+}
+
+/**
+ * Returns the writes that end an upgrade: they delete its jobs, and leave the server's grant only the terms for its final
+ * record. They delete that grant if the server needed it only for its previous volume.
+ */
+export function lastWrites(context: PlanContext, server: Service, jobs: readonly Entry<Service>[]): RecordWrite[] {
+  const { grants } = context.snapshot.tables;
+  const entry = grants.get(server.name);
+  const writes = removeJobs(context, jobs);
+  if (!entry?.record.upgrade) return writes;
+
+  const { upgrade: _upgrade, ...grant } = exchangedFor(context, entry.record, server) ?? entry.record;
+  const ownNames = [server.name, ...jobs.map(({ record }) => record.name)];
+  const reservedByOthers = reservedBy(recordsIn(grants).filter(({ service }) => !ownNames.includes(service)));
+  const isUnused = isGrantedAsItIs(server, grant) && workloadOfService(server, reservedByOthers).access.length === 0;
+  return [...writes, isUnused ? remove(entry) : replace(entry, grant)];
+}

@@ -205,3 +205,12 @@ test('if its previous record is applied during the dump, a server waits for the 
   cluster.settle();
   assert.deepEqual(cluster.instances('shop-db'), []);
 });
+
+test('the flag grants nothing to the dump of a changed server whose only host access is its data', async (t) => {
+  const { context, service } = await withServer(t, { volumes: [`/srv/pgdata:${path}`] }, '/srv/pgdata');
+  const stored = await service('db');
+  const changed = { image: 'localhost/attack/postgres:14', volumes: stored.run?.volumes };
+  await putAs(context, keyOf('demo', 'service', 'shop-db'), { ...stored, run: changed });
+  const upgrade = startDatabaseUpgrade(context, { server: 'shop-db', image });
+  await assert.rejects(upgrade, /its host access is not granted/);
+});

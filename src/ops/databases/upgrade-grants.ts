@@ -33,7 +33,9 @@ export async function writeGrantedJobs(
   const upgraded = afterUpgrade(upgrade, false);
   const [grant] = await new GrantRecords(context).valid('grant', name);
   const needsNewTerms = isGrantedAsItIs(stored, grant);
-  await checkCovered(context, needsNewTerms ? stored : upgraded);
+  // The dump gets the image, the environment and the data of the stored record, even if the new version needs no grant.
+  await checkCovered(context, stored);
+  if (!needsNewTerms) await checkCovered(context, upgraded);
 
   // The tag may name another image than the granted one by now.
   const isPinned = needsNewTerms && grant?.image !== undefined && !isTagged(grant.image);

@@ -214,3 +214,18 @@ test('the flag grants nothing to the dump of a changed server whose only host ac
   const upgrade = startDatabaseUpgrade(context, { server: 'shop-db', image });
   await assert.rejects(upgrade, /its host access is not granted/);
 });
+
+test('a job that is deleted or loses its marker during the upgrade does not keep its grant', async (t) => {
+  const { context, request, toModel } = await withServer(t, bound, '/srv/pgdata');
+  const before = await readRecords(context, 'grant');
+  await request();
+
+  for (const isDeleted of [true, false]) {
+    const cluster = await toModel();
+    const dump = cluster.tables.services.get(`shop-db-dump-${changeIn(cluster).request_id}`) ?? assert.fail();
+    if (isDeleted) cluster.delete(dump.key);
+    else cluster.put('service', { ...dump.record, metadata: {} });
+    cluster.settle();
+    assert.deepEqual([changeIn(cluster).outcome, grantsIn(cluster)], ['failed', before]);
+  }
+});

@@ -16,7 +16,7 @@ import { serverOf } from './records.ts';
 import { nextOfRestore } from './restore-steps.ts';
 import { nextOfRotation } from './rotation-steps.ts';
 import { lastWrites, removeJobs } from './upgrade-grants.ts';
-import { jobsOfUpgrades, nextOfUpgrade } from './upgrade-steps.ts';
+import { nextOfUpgrade } from './upgrade-steps.ts';
 
 const maxTextLength = 1024;
 
@@ -30,7 +30,7 @@ export function advanceDatabaseChanges(context: PlanContext): void {
     if (!services.has(name))
       planAction(context, 'database_advance', entry.key, 'its server was deleted', [
         remove(entry),
-        ...removeJobs(context, jobsOfUpgrades(context, entry.record)),
+        ...removeJobs(context, entry.record),
       ]);
     else if (entry.record.outcome === undefined) advance(context, entry);
   }
@@ -62,7 +62,7 @@ function nextStep(context: PlanContext, change: DatabaseChange): Step {
   const server = upgrade ? upgradableServerOf(entry?.record) : serverOf(entry?.record);
   const noServer = ending(change, `${name} is no longer a database server of the same stack`);
   if (!entry || entry.record.stack !== stack) return noServer;
-  if (!server) return { ...noServer, writes: lastWrites(context, entry.record, jobsOfUpgrades(context, change)) };
+  if (!server) return { ...noServer, writes: lastWrites(context, entry.record, change) };
 
   const invalidName = [...invalid.services.keys(), ...invalid.partsOf.keys()].find(
     (candidate) => candidate === name || isJobOf(candidate, change),

@@ -18,7 +18,6 @@ import { hasEnded } from '#plan/jobs/run.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { upgradableServerOf } from './compose-server.ts';
 import type { Server } from './records.ts';
-import { isUpgradeJobName, marker } from '#model/databases/marker.ts';
 import { afterUpgrade, planDatabaseUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
 import { grantWritesFor, lastWrites } from './upgrade-grants.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -55,7 +54,7 @@ export function nextOfUpgrade(context: PlanContext, upgrading: Upgrading): Step 
 
   const why = `the server no longer waits for its jobs. See: ${commandLine('explainSubject', { subject: change.service })}`;
   // The runs of a deleted job are stopped, and the server waits for their instances.
-  const writes = lastWrites(context, entry.record, jobsOfUpgrades(context, change));
+  const writes = lastWrites(context, entry.record, change);
   return { ...ending(change, problemOf(upgrading, why)), writes };
 }
 
@@ -108,16 +107,6 @@ function problemOf({ upgrade }: Upgrading, why: string): string {
   return `could not upgrade to ${upgrade.image}: ${why}`;
 }
 
-/** Returns the jobs of all upgrades of the server, also those of a request that was not completed. */
-export function jobsOfUpgrades({ snapshot }: PlanContext, { service, stack }: DatabaseChange): Entry<Service>[] {
-  const jobs = [...snapshot.tables.services.values()].filter(
-    ({ record }) =>
-      record.metadata?.[marker] === 'upgrade' && record.stack === stack && isUpgradeJobName(record.name, service),
-  );
-  // A transaction is limited.
-  return jobs.sort((a, b) => b.createRevision - a.createRevision || (a.key < b.key ? -1 : 1)).slice(0, 20);
-}
-
 /**
  * Computes the records of an upgrade: its two jobs, and the server during it. Returns undefined if that is not
  * possible, or if the jobs that the requester has stored differ, as in image, volumes or placement: the requester's
@@ -157,10 +146,7 @@ function stopServer(context: PlanContext, upgrading: Upgrading): Step {
   const isStopping = change.phase === 'stopping';
   const abort = (why: string): Step => ({
     ...ending(change, problemOf(upgrading, `${why}; its data is unchanged`)),
-    writes: [
-      ...(isStopping && stopped ? [replace(entry, running)] : []),
-      ...lastWrites(context, running, jobsOfUpgrades(context, change)),
-    ],
+    writes: [...(isStopping && stopped ? [replace(entry, running)] : []), ...lastWrites(context, running, change)],
   });
 
   const planned = plannedOf(context, upgrading);
@@ -276,7 +262,7 @@ function finish(
   if (change.phase === 'stopping') delete final.stopped;
   return {
     ...waiting({ ...result, phase: 'settling' }, 'waiting for the server'),
-    writes: [replace(entry, final), ...lastWrites(context, final, jobsOfUpgrades(context, change))],
+    writes: [replace(entry, final), ...lastWrites(context, final, change)],
   };
 }
 

@@ -2189,6 +2189,21 @@ export interface Backup {
    */
   obstacle?: string;
   /**
+   * The scheduled verification that runs beside frequent backups.
+   */
+  verifying?: {
+    /**
+     * As in `running`.
+     */
+    task: 'verify';
+    node_id: NodeId;
+    order_id: DnsLabel;
+    /**
+     * When it started.
+     */
+    started_at: Timestamp;
+  };
+  /**
    * The attempt that runs now.
    */
   running?: {
@@ -5017,6 +5032,10 @@ export interface Move {
      * The restore fails if a backup lacks a volume or a database. `install --restore` sets it.
      */
     needs_all?: boolean;
+    /**
+     * The instances on `from` may still run. The backup is restored beside the data in use meanwhile, and nothing stops or switches until their fences have passed.
+     */
+    awaits_fence?: boolean;
     /**
      * The restore begins once a node has searched the archives of WAL, which are newer than a restored store knows. It then takes the newest state.
      */

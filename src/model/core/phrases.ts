@@ -40,6 +40,7 @@ export function because(problem: string | undefined): string {
 export const phaseTexts: Readonly<Record<string, string>> = {
   pending: 'waiting for a controller',
   repairing: 'waiting for any repair of the repository',
+  fencing: 'the data is ready, and waits until the lost machine must have stopped the app',
   preparing: 'checking the space and pulling the images',
   checking: 'checking the copy there',
   stopping: 'stopping its services',

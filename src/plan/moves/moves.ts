@@ -12,6 +12,7 @@ import { missingCopies } from '#plan/volumes/copies.ts';
 import { advanceMove, type Step } from './advance.ts';
 import { drainData } from './drains.ts';
 import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf, usesOldCopy } from '#plan/volumes/move-record.ts';
+import { isAbsent } from '#plan/nodes/node-health.ts';
 import { outdatesBackups, recoverData } from './recover.ts';
 import { advanceRestore } from './restore.ts';
 import { advanceClone, advanceRevert } from './revert.ts';
@@ -41,7 +42,7 @@ export function planMoves(context: PlanContext): void {
   for (const node of context.nodes.known)
     if (node.intent === 'draining' && node.health === 'alive' && !node.entry?.record.leave_data)
       drainData(context, node, underWay);
-    else if (node.health === 'failed') recoverData(context, node, underWay);
+    else if (isAbsent(node)) recoverData(context, node, underWay);
   context.moves.underWay.push(...underWay.slice(existingCount));
 
   const moveOrders = [...orders.values()].flatMap((row) =>

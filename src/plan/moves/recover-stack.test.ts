@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Move, Service } from '#model/core/generated.ts';
 import { frequentCluster, shopService, type StackCluster } from '#plan/backups/testing/stack-cluster.ts';
+import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { dataLossesOf } from '#plan/explain/doctor/data-loss.ts';
 import { singlePointsOf } from '#plan/explain/doctor/single-points.ts';
 import { explainMove, movesOf } from '#plan/volumes/move-record.ts';
@@ -57,6 +58,65 @@ for (const filesOn of ['n0', 'n1'])
     for (let minute = 0; minute < 4; minute++) cluster.wait(60);
     assert.ok(cluster.newest().isComplete && Date.parse(cluster.newest().at) > restoredAt);
   });
+
+/** Gives each instance a fence of 70 s, and cuts the power of n0. Its machine is then found to be silent. */
+function prepared(): StackCluster {
+  const cluster = shop({ filesOn: 'n1' });
+  for (const { record } of entriesOf(cluster.tables.instances))
+    cluster.put('instance', { ...record, fence_s: 70 }, record.service, record.instance_id);
+  cluster.die('n0');
+  cluster.wait(5);
+  assert.deepEqual(moves(cluster), []);
+  cluster.silentForMs.set('n0', 10_000);
+  cluster.wait(1);
+  assert.equal(cluster.node('n0')?.state, 'active');
+  return cluster;
+}
+
+const runningOn = (cluster: StackCluster): string[] =>
+  ['shop-db', 'shop-web']
+    .flatMap((name) => cluster.assignments(name))
+    .flatMap(({ desired, node_id: node }) => (desired === 'running' ? node : []));
+
+test('the backups are read while the fence runs out, and nothing stops or switches before it has passed', () => {
+  const cluster = prepared();
+  assert.deepEqual(
+    cluster.orders().flatMap(({ status, step, task }) => (task === 'restore' ? [[step, status?.state]] : [])),
+    Array(2).fill(['prepare', 'done']),
+  );
+
+  const absentMs = (): number => cluster.snapshot().monotonicMs - (cluster.absentSinceMs.get('n0') ?? assert.fail());
+  while (absentMs() < 72_000) cluster.wait(1);
+  assert.deepEqual(
+    [moves(cluster).map(({ phase }) => phase), runningOn(cluster)],
+    [Array(2).fill('copying'), ['n0', 'n1']],
+  );
+  const lost = moves(cluster).find(({ from }) => from === 'n0') ?? assert.fail();
+  assert.match(explainMove(cluster.tables, lost).message, /waits until the lost machine must have stopped/);
+
+  cluster.wait(4);
+  assert.deepEqual(
+    [moves(cluster).map(({ phase }) => phase), runningOn(cluster)],
+    [Array(2).fill('done'), [lost.to, 'n1']],
+  );
+});
+
+test('a prepared restore is cancelled if the node returns, or if its instance is deleted and so has no known fence', () => {
+  const returned = prepared();
+  returned.live('n0');
+  returned.wait(120);
+  assert.deepEqual(runningOn(returned), ['n0', 'n1']);
+
+  const deleted = prepared();
+  for (const table of [deleted.tables.instances, deleted.tables.assignments])
+    for (const { key } of [...(table.get('shop-db')?.values() ?? [])]) deleted.delete(key);
+  deleted.wait(20);
+
+  for (const cluster of [returned, deleted]) {
+    assert.deepEqual(new Set(moves(cluster).map(({ phase }) => phase)), new Set(['cancelled']));
+    assert.equal(cluster.tables.volumes.get('shop-db')?.get('0')?.record.node_id, 'n0');
+  }
+});
 
 test('a service without recover keeps its data, and the restore says how much younger that is', () => {
   const cluster = shop({ filesOn: 'n1', web: {} });

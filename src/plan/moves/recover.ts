@@ -1,8 +1,8 @@
 // The data on a failed node: says for each slot what can be restored, and starts the restores of services with
 // `recover`. Pure.
-// Guarantees: a restore starts by itself only after every user of the data must have stopped, by a fence or on a
-// silent machine, without a mass loss, and from backups that are young enough. One that an operator has cancelled is not
-// repeated.
+// Guarantees: an automatic restore replaces data only after every consumer must have stopped, by a fence or on a silent
+// machine, without a mass loss, and from backups that are young enough. With fences, it reads the backup while they
+// run out. One that an operator has cancelled is not repeated.
 import { dataVolumes, replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { age } from '#model/core/duration.ts';
 import type { Move } from '#model/core/generated.ts';
@@ -15,13 +15,21 @@ import { planAction } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { haveFences, isFenced, isPastStop, lostSinceOf, stoppedAfterS } from '#plan/nodes/disconnect.ts';
+import { isAbsent } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Group, groupsOn, type Obstacle } from './group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
 import { backupToRecover, describeMismatch } from './recover-stack.ts';
-import { backupOf, fromArchive, groupOfRestore, requestRestore, type RestorePart } from './restore-request.ts';
+import {
+  backupOf,
+  fromArchive,
+  groupOfRestore,
+  requestRestore,
+  type Restore,
+  type RestorePart,
+} from './restore-request.ts';
 import { requestStackRestore } from './restore-stack.ts';
 import { reserve } from './target.ts';
 import { movesWith } from './together.ts';
@@ -33,13 +41,14 @@ const maxDelayMs = 900_000;
 const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
 
 /**
- * Returns whether the machine of a failed node responds at its address, and asks the controller to keep probing it. It
+ * Returns whether the machine of a lost node responds at its address, and asks the controller to keep probing it. It
  * is `silent` after ten seconds without a response, or if an operator has deleted the node. It is `unknown` before
- * that, if the node has not failed, or while many nodes are lost.
+ * that, if the node is not lost, or while many nodes are lost.
  */
 export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: string): 'answers' | 'silent' | 'unknown' {
-  const { entry, health } = nodes.get(id);
-  if (health !== 'failed' || nodes.massLoss) return 'unknown';
+  const node = nodes.get(id);
+  const { entry } = node;
+  if (!isAbsent(node) || nodes.massLoss) return 'unknown';
   if (!entry) return 'silent';
 
   const { api_port: port, ip: host } = entry.record;
@@ -50,9 +59,9 @@ export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: str
 }
 
 /**
- * Handles the data on a failed node. For each group of slots in which a service has `recover`, it starts a restore on
- * another node if that is safe, and adds it to `underWay`. For each group with `recover` or backups, it notes what its
- * slots wait for.
+ * Handles the data on a lost or failed node. For each group of slots in which a service has `recover`, it starts a
+ * restore on another node if that is safe, and adds it to `underWay`. For each group of a failed node with `recover` or
+ * backups, it notes what its slots wait for.
  */
 export function recoverData(context: PlanContext, node: NodeView, underWay: Move[]): void {
   const { tables } = context.snapshot;
@@ -63,6 +72,7 @@ export function recoverData(context: PlanContext, node: NodeView, underWay: Move
     const slots = group.records.map(({ record }) => ({ service: record.service, slot: Number(record.slot) }));
     const recovering = slots.find(({ service }) => tables.services.get(service)?.record.recover);
     const problem = recovering && !restoring ? startRecovery(context, group, recovering, underWay) : undefined;
+    if (node.health !== 'failed') continue;
 
     const reported = recovering ?? slots.find((slot) => isSaved(context, slot));
     if (!reported) continue;
@@ -121,18 +131,21 @@ function startRecovery(context: PlanContext, group: Group, slot: Slot, underWay:
 
   const groups = moves.map((move) => ({ move, group: groupOfRestore(tables, move, move.from) }));
   const lost = groups.filter(({ move }) => move.restore?.is_source_off).map(({ group }) => group);
-  const problem = whyNotNow(context, moves, lost);
+  const mayStillRun = lost.map((group) => whyNotStopped(context, group)).find((problem) => problem !== undefined);
+  const problem = whyNotNow(context, moves, lost) ?? (mayPrepare(context, moves, lost) ? undefined : mayStillRun);
   if (problem !== undefined) return problem;
 
   const mismatch = mismatchOf(context, stack, moves);
   const writes = moves.map((move) => {
-    const record = move.restore && mismatch !== undefined ? { ...move, restore: { ...move.restore, mismatch } } : move;
-    return { key: context.key('move', move.service, move.move_id), record, expect: 0 };
+    const restore: Restore = { parts: [], ...move.restore };
+    if (mismatch !== undefined) restore.mismatch = mismatch;
+    if (mayStillRun !== undefined && restore.is_source_off) restore.awaits_fence = true;
+    return { key: context.key('move', move.service, move.move_id), record: { ...move, restore }, expect: 0 };
   });
   const restored = moves.map((move) => `${slotName(move)} is restored on ${move.to}`).join(', ');
   const lostNodes = new Set(lost.map(({ node }) => node));
   const agentsStillAbsent = [...lostNodes].map((node) => ({ key: context.key('liveness', node), modRevision: 0 }));
-  const reason = `node ${group.node} is failed; ${restored}`;
+  const reason = `node ${group.node} is ${context.nodes.get(group.node).health}; ${restored}`;
   planAction(context, 'move_start', writes[0]?.key ?? '', reason, writes, agentsStillAbsent);
 
   for (const { group, move } of groups) if (move.to !== move.from) reserve(context, group, move.to);
@@ -156,14 +169,24 @@ function requestAlone(context: PlanContext, group: Group, fromBackup: Move | Obs
 }
 
 /**
+ * Checks whether restores may read their backups while the fences of the `lost` groups run out. A node that is only lost
+ * must be silent too, so that the restart of an agent starts none. An archive of WAL may grow until its server stops.
+ */
+function mayPrepare(context: PlanContext, moves: readonly Move[], lost: readonly Group[]): boolean {
+  const seemsOff = (node: string): boolean =>
+    machineStateOf(context, node) === 'silent' || context.nodes.get(node).health === 'failed';
+  return (
+    lost.every(({ assignments, node }) => seemsOff(node) && haveFences(context, assignments)) &&
+    moves.every(({ restore }) => !restore?.archive && !restore?.holds)
+  );
+}
+
+/**
  * Returns why the restores of the `lost` groups must not start now. The backups must be recent enough, and the instances
- * must have stopped. A failed restore is retried with a backoff, and a cancelled one never.
+ * must stop by themselves. A failed restore is retried with a backoff, and a cancelled one never.
  */
 function whyNotNow(context: PlanContext, moves: readonly Move[], lost: readonly Group[]): string | undefined {
   const { nodes, snapshot } = context;
-  const mayReturn = lost.find(({ node }) => nodes.get(node).health !== 'failed');
-  if (mayReturn) return `the node ${mayReturn.node} is lost too, and may still return`;
-
   const lostMs = Math.min(...lost.map(({ node }) => lostSinceOf(nodes.get(node), context)));
   const problems = [
     ...moves.map((move) => whyTooOld(context, move, lostMs)),
@@ -171,7 +194,6 @@ function whyNotNow(context: PlanContext, moves: readonly Move[], lost: readonly 
     ...lost.map((group) => whyNotRepeated(context, group)),
     whyTooLate(context, moves, lost, lostMs),
     nodes.massLoss ? 'many nodes are lost at once' : undefined,
-    ...lost.map((group) => whyNotStopped(context, group)),
   ];
   return problems.find((problem) => problem !== undefined);
 }
@@ -313,8 +335,10 @@ export function whyMayRun(tables: ClusterTables, { assignments, jobs, slots, vol
  * Returns why a group's instances on a lost node may still run, or undefined. Without fences, a dead agent would leave
  * them running, so their machine must be silent too.
  */
-function whyNotStopped(context: PlanContext, { assignments, node }: Group): string | undefined {
+export function whyNotStopped(context: PlanContext, { assignments, node }: Group): string | undefined {
   const machine = machineStateOf(context, node);
+  if (context.nodes.get(node).health !== 'failed') return `the node ${node} is lost too, and may still return`;
+
   const tooEarly = 'the instance may not have stopped yet';
   if (haveFences(context, assignments)) return isFenced(context, node, assignments) ? undefined : tooEarly;
 

@@ -37,7 +37,7 @@ import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group, Obstacle } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { haveFences } from '#plan/nodes/disconnect.ts';
-import { machineStateOf } from './recover.ts';
+import { machineStateOf, whyMayRun, whyNotStopped } from './recover.ts';
 import {
   backupOf,
   groupOfRestore,
@@ -85,7 +85,8 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   };
   // Without fences, an automatic recovery continues only while the machine that has the data does not respond.
   const needsSilence = move.trigger === 'recover' && move.from !== move.to && !haveFences(context, found.assignments);
-  const cancelled = whyAbandoned(tables, move) ?? whyCancelled(step, restore, needsSilence);
+  const unfenced = restore.awaits_fence ? whyMayRun(tables, group) : undefined;
+  const cancelled = whyAbandoned(tables, move) ?? whyCancelled(step, restore, needsSilence) ?? unfenced;
   if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
   const problem = whyDatabasesFailed(move) ?? whyFailed(step, restore, group, orders);
   if (problem !== undefined) {
@@ -97,6 +98,7 @@ export function advanceRestore(step: Step, restore: Restore): Move {
 
   if (move.from !== move.to && restore.as === undefined) reserve(context, group, move.to);
   if ((move.phase ?? 'pending') === 'pending') return restore.awaits_search ? move : begin(step, restore);
+  if (restore.awaits_fence) return awaitFence(step, restore, group);
 
   const isSafe = !needsSilence || machineStateOf(context, move.from ?? '') === 'silent';
   if (!areOrdersDone || !isSafe || context.nodes.get(move.to).health !== 'alive') return move;
@@ -113,6 +115,13 @@ export function advanceRestore(step: Step, restore: Restore): Move {
     });
   const maySwitch = runningUsers(tables, group).length === 0 && maySwitchTogether(context, move);
   return maySwitch ? switchOver(step, restore, group, orders) : move;
+}
+
+/** Removes `awaits_fence` from a restore once the instances of its lost node must have stopped. */
+function awaitFence(step: Step, { awaits_fence: _awaited, ...restore }: Restore, group: Group): Move {
+  const { context, move } = step;
+  if (context.nodes.massLoss || whyNotStopped(context, group) !== undefined) return move;
+  return write(step, { ...move, restore }, [], agentAbsentGuard(context, context.nodes.get(group.node)));
 }
 
 /**
@@ -288,7 +297,7 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
   // After a total loss the order asks for no images: no node has the built ones, and no instance runs that needs them.
   if (restore.needs_all) order.images = [];
   // An old backup of the cluster may name a snapshot that is deleted. The agent then chooses one by this time.
-  if (restore.needs_all && isRemote(target)) order.at = move.created_at;
+  if (restore.needs_all && (isRemote(target) || part.snapshot !== undefined)) order.at = move.created_at;
 
   return part.from ? withBackupOf(tables, part.from, order) : withReplay(step, restore, part, order);
 }

@@ -59,10 +59,10 @@ function withReplaced(cause: string, moves: readonly Move[]): string {
   return [cause.slice(0, 1000), ...notes.filter((note) => !cause.includes(note))].join('. ').slice(0, 2000);
 }
 
-/** Checks whether all moves of a stack's restore have their data ready beside that in use. */
+/** Checks whether all moves of a stack's restore have their data ready beside that in use, and await no fence. */
 export function haveAllCopied(tables: ClusterTables, move: Move): boolean {
   return movesWith(tables, move).every(
-    (other) => (other.phase ?? 'pending') !== 'pending' && areOrdersDone(tables, other),
+    (other) => (other.phase ?? 'pending') !== 'pending' && !other.restore?.awaits_fence && areOrdersDone(tables, other),
   );
 }
 

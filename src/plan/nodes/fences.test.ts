@@ -90,8 +90,10 @@ test('recover waits for a fence, but not for a machine that still responds', () 
   changeInstances(cluster, { fence_s: 100 });
   cluster.silentForMs.set('n0', 'answers');
   cluster.die('n0');
-  cluster.wait(90);
+  cluster.wait(20);
   assert.deepEqual(cluster.moves(), []);
+  cluster.wait(70);
+  assert.deepEqual([cluster.moves()[0]?.phase, cluster.homeOf(), cluster.placesOf()], ['copying', 'n0', ['n0']]);
   cluster.wait(20);
   assert.equal(cluster.moves()[0]?.phase, 'done');
   assert.match(cluster.placesOf().join(), /^n[12]$/);

@@ -168,10 +168,9 @@ export function explainMove(tables: Tables, move: Move): Explained {
       });
     if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...restoreDetails, problem });
     const awaitedRevision = phase === 'starting' && holds && heldRevision !== undefined ? revision : undefined;
-    const shownPhase = phase === 'pending' && move.restore.skips_damaged ? 'repairing' : phase;
     return explain('restoring', {
       ...restoreDetails,
-      phase: shownPhase,
+      phase: phaseOfRestore(tables, move),
       bytes,
       copied_bytes,
       problem,
@@ -182,4 +181,13 @@ export function explainMove(tables: Tables, move: Move): Explained {
   if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });
   if (usesOldCopy(move) && phase === 'preparing') return explain('moving', { ...about, phase: 'checking', problem });
   return explain('moving', { ...about, phase, pass, bytes, copied_bytes, bytes_per_s, expected_stop_s, problem });
+}
+
+/** Returns the phase of a restore, or what it waits for in that phase. */
+function phaseOfRestore(tables: Tables, move: Move): string {
+  const { phase = 'pending', restore } = move;
+  if (phase === 'pending') return restore?.skips_damaged ? 'repairing' : phase;
+
+  const hasCopied = ordersOf(tables, move).every(({ record }) => statusOfStep(record)?.state === 'done');
+  return restore?.awaits_fence && hasCopied ? 'fencing' : phase;
 }

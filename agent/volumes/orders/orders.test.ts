@@ -22,7 +22,7 @@ async function begin(bed: Bed) {
   };
   bed.openHandlers = (tools) => {
     opened.push(tools);
-    return { send: { run }, outdate: { run }, backup: { run }, pause: { run } };
+    return { send: { run }, outdate: { run }, backup: { run }, verify: { run }, pause: { run } };
   };
   await bed.cluster('node-1');
   return {
@@ -101,6 +101,19 @@ test('the parts of a pause run together on a common volume, and other backups wa
     assert.deepEqual(calls.map(({ order: { order_id: id } }) => id).sort(), ['cron', 'pause', 'web']);
     for (const { resolve } of calls) resolve({});
     (await call(4)).resolve({});
+  }));
+
+test('a backup does not wait for a verification of its volume', () =>
+  withBed(async (bed) => {
+    const { call, calls, order } = await begin(bed);
+    bed.run();
+    await order('check', { task: 'verify' });
+    await order('save', { task: 'backup' });
+    await order('other', { volumes: [{ source: 'other', service: 'web' }] });
+    await call(2);
+    assert.equal(calls[1]?.order.order_id, 'save');
+    await call(3);
+    for (const { resolve } of calls) resolve({});
   }));
 
 test('the next step, and a later order for the same volume, wait for the end of the running handler', () =>

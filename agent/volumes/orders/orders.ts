@@ -1,7 +1,7 @@
 // Follows this node's orders, runs the handler of each, and reports how far it is.
 // Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their
-// creation, except that the parts of a pause run together. A step that is reported as done or failed never runs again. While the store is not trusted, running
-// handlers continue, and no other begins.
+// creation, except that the parts of a pause run together, and a backup beside a verification. A step that is reported
+// as done or failed never runs again. While the store is not trusted, running handlers continue, and no other begins.
 import { pauseOwnerOf } from '#model/backups/backups.ts';
 import { commandLine } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -151,8 +151,10 @@ export class Orders implements Part {
       if (this.#isOver(order)) continue;
       // The parts of a pause wait for each other, so none may wait for the end of another backup.
       const awaitsPause = order.run !== undefined && order.task === 'backup' && owners.has(pauseOwnerOf(order.run));
-      const blocks = (other: VolumeOrder): boolean =>
-        sharesVolume(order, other) && !(awaitsPause && ['backup', 'verify'].includes(other.task));
+      // A verification reads only the repository.
+      const runsBeside = ({ task }: VolumeOrder): boolean =>
+        (awaitsPause && task === 'backup') || (order.task === 'backup' && task === 'verify');
+      const blocks = (other: VolumeOrder): boolean => sharesVolume(order, other) && !runsBeside(other);
       if (!this.#work.has(order.order_id) && !earlier.some(blocks)) this.#begin(order);
       earlier.push(order);
     }

@@ -79,7 +79,7 @@ export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, runni
 
 /** Checks whether an attempt is a scheduled verification, and a deployment of its stack waits for the slot. */
 function delaysDeployment({ context, entry: { record }, running }: Attempt): boolean {
-  if (running.task !== 'verify' || running.requests?.length) return false;
+  if (running.task !== 'verify' || running.requests?.length || running === record.verifying) return false;
   const run = runsByWaitingSlot(context.snapshot.tables).get(`${record.service}/${record.slot}`);
   return run?.trigger === 'deployment' && run.stack === record.stack;
 }
@@ -313,10 +313,19 @@ function hasFoundFault({ order, running }: Attempt): boolean {
  * saved (`running.snapshot`), the attempt ends as a success instead.
  */
 function cancel(attempt: Attempt, reason: string): void {
-  const { running, ...record } = attempt.entry.record;
-  if (running?.snapshot !== undefined) return end(attempt, record, { snapshot: running.snapshot });
-  if (running?.task === 'backup') record.was_cancelled = true;
+  const { entry, running } = attempt;
+  if (running.snapshot !== undefined) return end(attempt, entry.record, { snapshot: running.snapshot });
+
+  const record = withoutAttempt(entry.record, attempt);
+  if (running.task === 'backup') record.was_cancelled = true;
   write(attempt, reason, record, attempt.order ? [remove(attempt.order)] : []);
+}
+
+function withoutAttempt(record: Backup, { entry, running }: Attempt): Backup {
+  const next = { ...record };
+  if (running === entry.record.verifying) delete next.verifying;
+  else delete next.running;
+  return next;
 }
 
 /**
@@ -325,14 +334,10 @@ function cancel(attempt: Attempt, reason: string): void {
  *
  * Plans nothing if this plan already writes one of the requests; a later plan then ends the attempt.
  */
-function end(
-  attempt: Attempt,
-  { running: _running, ...record }: Backup,
-  result: RequestResult,
-  warning?: string,
-): void {
+function end(attempt: Attempt, withAttempt: Backup, result: RequestResult, warning?: string): void {
   const { context, order, running } = attempt;
   const { problem, snapshot } = result;
+  const record = withoutAttempt(withAttempt, attempt);
 
   // An interrupted retry does not undo a finding.
   const hadFoundFault = record.verify?.failures !== undefined && !record.verify.inconclusive;

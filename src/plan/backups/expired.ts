@@ -1,5 +1,6 @@
 // Decides which backups of a slot have expired: after a new backup, or without one for an operator. Pure.
-// Guarantees: without a new backup, the newest intact one and all later ones stay, and the present time decides nothing.
+// Guarantees: without a new backup, the newest intact one and all later ones stay, and the present time decides only
+// for a deleted stack.
 import type { Backup, BackupTarget, ExpiredBackups } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
@@ -12,10 +13,16 @@ import { minRetentionDaysOf, type Snapshot, sparingLastDumps, surplusSnapshots }
 import { isSpared } from './second-writer.ts';
 import { backupSettingsOf } from './settings.ts';
 import { hasInvalidStack, type Subject } from './slot-data.ts';
-import { keptRuns } from './stack-retention.ts';
+import { isDeleted, isOld, keptRuns } from './stack-retention.ts';
 
 /** How many backups of a server all its stacks keep together. A full record would lose its oldest ones, of any stack. */
 const maxKeptForStacks = 600;
+
+/** What the retention needs to know of a slot. */
+interface Retained {
+  settings: Pick<Subject['settings'], 'keep'>;
+  volume: Pick<Subject['volume'], 'sources'>;
+}
 
 /** The expired backups of a slot at one target. */
 export interface Expiry {
@@ -29,7 +36,7 @@ export interface Expiry {
  */
 export function expiringWith(
   tables: ClusterTables,
-  { settings, volume }: Pick<Subject, 'settings' | 'volume'>,
+  { settings, volume }: Retained,
   record: Backup,
   target: BackupTarget,
   { newestMs, trustedMs }: { newestMs: number; trustedMs: number },
@@ -56,17 +63,15 @@ export function expiringWith(
 
 /**
  * Returns the backups of a slot that would have expired with its newest intact one at each target, under the present
- * retention. A slot whose settings are unknown has none, such as that of a deleted service.
+ * retention. Those of a deleted stack expire by their age at `nowMs`.
  */
-export function expiriesOf(tables: ClusterTables, record: Backup): Expiry[] {
-  const service = tables.services.get(record.service)?.record;
-  const volume = tables.volumes.get(record.service)?.get(record.slot)?.record;
-  if (!service || !volume || !tables.meta || service.stack !== record.stack) return [];
-  if (hasInvalidStack(tables, service) || isInherited(tables.meta.record, record.repository)) return [];
+export function expiriesOf(tables: ClusterTables, record: Backup, nowMs: number): Expiry[] {
+  const hasDeletedStack = record.stack !== undefined && isDeleted(tables, record.stack);
+  const subject = hasDeletedStack ? { settings: { keep: {} }, volume: record } : retainedOf(tables, record);
+  if (!subject || !tables.meta || isInherited(tables.meta.record, record.repository)) return [];
   // Nodes take no locks, so a prune would delete the data of another cluster's running backup.
   if (record.second_writer_at !== undefined && record.second_writer_at >= (record.saved_at ?? '')) return [];
 
-  const subject = { settings: backupSettingsOf(service, tables), volume };
   return [...tables.backupTargets.values()].flatMap(({ record: target }) => {
     const recorded = record.snapshots.filter((backup) => isOwnAt(backup, target.name) && backup.found_at === undefined);
     const newest = recorded.find((backup) => isIntact(record, backup));
@@ -76,12 +81,22 @@ export function expiriesOf(tables: ClusterTables, record: Backup): Expiry[] {
       .slice(record.snapshots.indexOf(newest) + 1)
       .map((backup) => withoutChecksOf(newest, backup));
     const newestMs = parseTimestamp(newest.at) ?? 0;
-    const times = { newestMs, trustedMs: newestMs };
+    const times = { newestMs, trustedMs: hasDeletedStack ? nowMs : newestMs };
     const expiring = expiringWith(tables, subject, { ...record, snapshots: earlier }, target, times);
-    const forget = sparingLastDumps(expiring, recorded);
+    const young = hasDeletedStack ? earlier.filter((backup) => !isOld(backup, nowMs)) : [];
+    const old = expiring.filter((id) => !young.some((backup) => backup.id === id));
+    const forget = sparingLastDumps(old, recorded);
     const isNeeded = forget.length > 0 || staleIndexAt(record, target.name) !== undefined;
     return isNeeded ? [{ target, expired: { saved: newest.id, forget } }] : [];
   });
+}
+
+/** Returns the settings and the volumes of a slot; undefined if they are unknown, as for a deleted service. */
+function retainedOf(tables: ClusterTables, record: Backup): Retained | undefined {
+  const service = tables.services.get(record.service)?.record;
+  const volume = tables.volumes.get(record.service)?.get(record.slot)?.record;
+  if (!service || !volume || service.stack !== record.stack || hasInvalidStack(tables, service)) return undefined;
+  return { settings: backupSettingsOf(service, tables), volume };
 }
 
 function isIntact(record: Backup, backup: Snapshot): boolean {

@@ -102,7 +102,8 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
     if (problem !== undefined) return [{ ...explainFailure(record, task, problem), since }];
 
     const isOverdue = nowMs - (parseTimestamp(due) ?? nowMs) > graceMs;
-    if (!isOverdue || record.running?.task === task || record.prune) return [];
+    const isRunning = record.running?.task === task || record.verifying?.task === task;
+    if (!isOverdue || isRunning || record.prune) return [];
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
   const findings = [
@@ -126,17 +127,18 @@ export function backupEvents({ action, tables }: { action: ClusterAction; tables
     | Backup
     | undefined;
   const before = after && tables.backups.get(after.service)?.get(after.slot)?.record;
-  const task = before?.running?.task;
+  const attempt: Backup['running'] = before?.verifying && !after?.verifying ? before.verifying : before?.running;
+  const task = attempt?.task;
   if (!after || !before || task === undefined || after[task] === before[task]) return [];
   const slot = `${after.service}/${after.slot}`;
   const problem = after[task]?.problem;
   const { schedule } = backupSettingsOf(tables.services.get(after.service)?.record ?? {}, tables);
-  const isRoutine = problem === undefined && before.backup?.problem === undefined && !before.running?.requests?.length;
+  const isRoutine = problem === undefined && before.backup?.problem === undefined && !attempt?.requests?.length;
   // An event each minute would displace those that matter.
   if (task === 'backup' && isRoutine && isFrequent(schedule)) return [];
 
-  const order = tables.orders.get(before.node_id)?.get(before.running?.order_id ?? '')?.record;
-  const snapshot = before.running?.snapshot ?? order?.snapshot ?? order?.status?.snapshot?.id ?? '';
+  const order = tables.orders.get(before.node_id)?.get(attempt?.order_id ?? '')?.record;
+  const snapshot = attempt?.snapshot ?? order?.snapshot ?? order?.status?.snapshot?.id ?? '';
   const verifyReason = order?.status?.opened ? 'data_verified' : 'data_readable';
   const explained =
     problem === undefined

@@ -60,6 +60,7 @@ test('backups of each minute keep one of each hour, are pruned in batches, and a
 
 test('the daily verification checks all parts of one backup, although newer ones are made meanwhile', () => {
   const cluster = frequentCluster(['db', 'files', 'web'].map((name) => shopService(name)));
+  waitMinutes(cluster, 1);
   const runs = new Map<string, string | undefined>();
   const startedMs = new Map<string, number>();
   cluster.ends = ({ app, order_id: id, snapshot, task }) => {
@@ -73,8 +74,27 @@ test('the daily verification checks all parts of one backup, although newer ones
   assert.deepEqual([runs.size, new Set(runs.values()).size], [3, 1]);
 });
 
-test('a backup does not begin during the verification of one of its slots, so its parts stay close in time', () => {
+test('a slow verification delays no backup at a remote target, and its backup stays until all parts are verified', () => {
   const cluster = frequentCluster();
+  const startedMs = new Map<string, number>();
+  cluster.ends = ({ order_id: id, task }) =>
+    task !== 'verify' || cluster.nowMs - startedMs.getOrInsert(id, cluster.nowMs) > 900_000 ? 'done' : undefined;
+  const dueMs = Date.parse(cluster.tables.backups.get('shop-web')?.get('0')?.record.verify_due_at ?? '');
+  cluster.wait((dueMs - cluster.nowMs) / 1000 - 120);
+  for (let minute = 0; minute < 40; minute++) {
+    cluster.wait(60);
+    assert.ok(cluster.newest().isComplete && cluster.nowMs - Date.parse(cluster.newest().at) <= 60_000);
+  }
+
+  const verified = cluster.backups().filter(({ parts }) => parts.every(({ snapshot }) => snapshot?.readable_at));
+  assert.equal(startedMs.size, 2);
+  assert.ok(cluster.nowMs - Date.parse(verified[0]?.at ?? '') < 3_600_000);
+});
+
+test('in a directory, a backup does not begin during the verification of one of its slots, so its parts stay close', () => {
+  const cluster = frequentCluster();
+  const target = cluster.tables.backupTargets.get('far')?.record ?? assert.fail();
+  cluster.put('backup-target', { ...target, storage: { type: 'directory', location: '/far' } }, 'far');
   const dueMs = Date.parse(cluster.tables.backups.get('shop-web')?.get('0')?.record.verify_due_at ?? '');
   cluster.wait((dueMs - cluster.nowMs) / 1000 - 120);
   cluster.ends = ({ app, task }) => (task === 'verify' && app?.service === 'shop-web' ? undefined : 'done');

@@ -1,8 +1,9 @@
 // What differs for a schedule with several backups in an hour. Pure.
 // Guarantees: such backups do not displace those of the last hours, and their cost does not include a verification and a
-// prune each.
-import type { BackupSettings } from '#model/core/generated.ts';
+// prune each. At a remote target, no scheduled verification delays them.
+import type { BackupSettings, BackupTarget } from '#model/core/generated.ts';
 import type { Schedule } from '#plan/core/cluster/snapshot.ts';
+import { isRemote } from './repository.ts';
 
 const defaultKeep = { last: 3, daily: 7, weekly: 4, monthly: 6 };
 
@@ -16,6 +17,14 @@ export const maxFrequentPauseMs = 300_000;
 export function isFrequent(schedule: Pick<Schedule, 'cron'> | undefined): boolean {
   const [minutes = ''] = schedule?.cron.trim().split(/\s/, 1) ?? [];
   return /[*,/-]/.test(minutes);
+}
+
+/** Checks whether scheduled verifications run beside the backups. In a directory, restic's locks prevent that. */
+export function verifiesBeside(settings: {
+  schedule: Schedule | undefined;
+  target: BackupTarget | undefined;
+}): boolean {
+  return isFrequent(settings.schedule) && settings.target !== undefined && isRemote(settings.target);
 }
 
 /** Returns the retention and the schedule of verifications, with the defaults that suit the schedule of backups. */

@@ -361,7 +361,7 @@ function withLoweredRetention(storage = remote): Cluster {
 
 /** As `backup delete --expired`. */
 function requestDeletion(cluster: Cluster): void {
-  const [expiry = assert.fail('nothing has expired')] = expiriesOf(cluster.tables, cluster.record);
+  const [expiry = assert.fail('nothing has expired')] = expiriesOf(cluster.tables, cluster.record, cluster.nowMs);
   cluster.put('backup', withDeletion(cluster.record, expiry, cluster.nowMs), 'db', '0');
   cluster.settle();
 }
@@ -388,7 +388,7 @@ test('without a new backup, the last readable one, the minimum retention and tho
   const cluster = withLoweredRetention();
   const { record } = cluster;
   const expired = (change: Partial<Backup>) =>
-    expiriesOf(cluster.tables, { ...record, ...change }).flatMap((expiry) => expiry.expired.forget);
+    expiriesOf(cluster.tables, { ...record, ...change }, cluster.nowMs).flatMap((expiry) => expiry.expired.forget);
   const [newest = assert.fail(), ...earlier] = record.snapshots;
 
   assert.deepEqual(expired({ snapshots: [unchecked(newest), ...earlier] }), ['00000002', '00000001']);

@@ -1,6 +1,7 @@
 // Decides when the data of each slot is backed up, and when a backup is verified (ADR 22). Pure.
-// Guarantees: a slot has one attempt at a time, and none during a move. However many times of a schedule were missed,
-// one backup follows. No record of backups is ever deleted here. A slot of a stack is saved by its stack's runs (ADR 67).
+// Guarantees: a slot has one attempt at a time, besides a verification of frequent backups, and none during a move.
+// However many times of a schedule were missed, one backup follows. No record of backups is ever deleted here. A slot of
+// a stack is saved by its stack's runs (ADR 67).
 import { commandName } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -8,7 +9,7 @@ import type { Backup, BackupRequest, BackupTarget, StackBackup, VolumeOrder } fr
 import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isAhead, parseTimestamp, pastMs, timestamp } from '#model/core/time.ts';
-import { planAction, remove } from '#plan/core/cluster/context.ts';
+import { planAction, remove, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
@@ -16,7 +17,7 @@ import { verifiedSlotOf } from './archives.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
 import { awaitsMaintenance, isDamaged, placeOf, staleIndexAt } from './damage.ts';
 import { expiringWith } from './expired.ts';
-import { dueForDeletion, isFrequent, maxFrequentPauseMs } from './frequent.ts';
+import { dueForDeletion, isFrequent, maxFrequentPauseMs, verifiesBeside } from './frequent.ts';
 import { withOwnRepository } from './inherited.ts';
 import { type Snapshot, withLastOf } from './retention.ts';
 import { planPrunes } from './prune.ts';
@@ -34,7 +35,7 @@ import {
   type Subject,
   whyNotLoaded,
 } from './slot-data.ts';
-import { type Part, partToVerify, runOf } from './stack-backups.ts';
+import { hasStackBackups, type Part, partToVerify, runOf } from './stack-backups.ts';
 import { leaveToStack, maxIncompleteRetries, runsByWaitingSlot } from './stack-schedule.ts';
 import { timeoutStartMs, trustedNowMs } from '#plan/core/cluster/timers.ts';
 
@@ -57,30 +58,43 @@ export function planBackups(context: PlanContext): void {
   const canSchedule = hasKnownTargets(tables);
   const subjects = slotsToBackUp(context);
 
-  const busyLanes = new Set<string>();
+  const entries = entriesOf(tables.backups).sort(byKey);
+  const busyLanes = new Set(entries.flatMap(({ record }) => busyLanesOf(record)));
+  const endedKeys = advanceVerifications(context, entries);
+  const unchanged = entries.filter(({ key }) => !endedKeys.has(key));
+
   const isNoLongerBackedUp = ({ key, record }: Entry<Backup>): boolean =>
     !subjects.has(key) &&
     !context.invalid.services.has(record.service) &&
     !tables.invalid.has(context.key('volume', record.service, record.slot));
-  for (const entry of entriesOf(tables.backups).sort(byKey)) {
+  for (const entry of unchanged) {
     const { record } = entry;
-    if (record.running) {
-      busyLanes.add(laneOf(record));
-      advanceAttempt(context, entry, record.running);
-    } else if (tables.meta && isInherited(tables.meta.record, record.repository))
+    if (record.running) advanceAttempt(context, entry, record.running);
+    else if (tables.meta && isInherited(tables.meta.record, record.repository))
       planRecord(context, entry.key, entry, withOwnRepository(tables.meta.record, record));
     else if (!record.prune && isNoLongerBackedUp(entry)) planRecord(context, entry.key, entry, withoutSchedule(record));
   }
 
   const runs = runsByWaitingSlot(tables);
   for (const [key, subject] of subjects)
-    if (canSchedule && !tables.invalid.has(key) && !hasInvalidStack(tables, subject.service))
+    if (canSchedule && !endedKeys.has(key) && !tables.invalid.has(key) && !hasInvalidStack(tables, subject.service))
       planSlot(context, key, subject, busyLanes, runs.get(`${subject.service.name}/${subject.volume.slot}`));
 
   const archives = entriesOf(tables.archives).flatMap(({ record }) => verifiedSlotOf(record) ?? []);
   endRequests(context, [...[...subjects.values()].map(({ volume }) => volume), ...archives]);
-  planPrunes(context, entriesOf(tables.backups).sort(byKey));
+  planPrunes(context, unchanged);
   deleteStrayOrders(context);
+}
+
+/** Advances the verifications that run beside backups, and returns the keys of the records in which one ends. */
+function advanceVerifications(context: PlanContext, entries: readonly Entry<Backup>[]): Set<string> {
+  const endedKeys = new Set<string>();
+  for (const entry of entries) {
+    if (!entry.record.verifying) continue;
+    advanceAttempt(context, entry, entry.record.verifying);
+    if (writtenKeys(context).has(entry.key)) endedKeys.add(entry.key);
+  }
+  return endedKeys;
 }
 
 /** Checks whether the repositories are known. An invalid target may be the default one. */
@@ -119,6 +133,13 @@ function slotsToBackUp(context: PlanContext): Map<string, Subject> {
  */
 function laneOf({ node_id: node, stack = '' }: Backup): string {
   return `${node} ${stack}`;
+}
+
+/** Returns the lane of a verification that runs beside backups. */
+const verifyLaneOf = (record: Backup): string => `${laneOf(record)} verify`;
+
+function busyLanesOf(record: Backup): string[] {
+  return [...(record.running ? [laneOf(record)] : []), ...(record.verifying ? [verifyLaneOf(record)] : [])];
 }
 
 /** Returns a backup record without the fields that each plan computes from the schedule. */
@@ -169,10 +190,15 @@ function planSlot(
   for (const { atMs } of nextAttempts)
     if (atMs > nowMs) context.blocked.push({ key, ...explain('schedule'), retryAt: atMs });
   const due = nextAttempts.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
-  // A frequent backup is almost always due, and its stack waits for the verifications.
+  // A frequent backup is almost always due, so its verification comes first.
   if (isFrequent(subject.settings.schedule) && due.at(-1)?.task === 'verify') due.reverse();
 
   const stored = { key, expect: entry?.modRevision ?? 0, record };
+  if (due[0]?.task === 'verify' && verifiesBeside(subject.settings) && hasStackBackups(tables)) {
+    if (startBeside(context, stored, subject, busyLanes)) return;
+    due.shift();
+  }
+
   if (run) {
     const start = startOfPart(context, subject, record, run);
     if ('problem' in start)
@@ -210,6 +236,20 @@ function planSlot(
     }
   }
   planRecord(context, key, entry, { ...record, ...(obstacle !== undefined && { obstacle }) });
+}
+
+/** Starts the verification that is due beside a slot's backups, and returns false if it cannot start now. */
+function startBeside(context: PlanContext, stored: Stored, subject: Subject, busyLanes: Set<string>): boolean {
+  const { record } = stored;
+  if (record.verifying || busyLanes.has(verifyLaneOf(record))) return false;
+
+  const snapshot = partToVerify(context.snapshot.tables, record);
+  const start = startOf(context, subject, record, { task: 'verify', snapshot });
+  if ('problem' in start) return false;
+
+  busyLanes.add(verifyLaneOf(record));
+  planStart(context, stored, subject, { ...start, isBeside: true }, []);
+  return true;
 }
 
 /** Returns the record of a slot's backups, with the times at which its next backup and verification are due. */
@@ -391,10 +431,21 @@ interface Start extends Approach {
   snapshot: Snapshot | undefined;
   /** The backup of a stack that it is a part of. */
   run?: string;
+  /** It is a verification that runs beside the backups. */
+  isBeside?: true;
 }
 
+/** The record of a slot's backups as it is to be written, with the revision that it replaces. */
+interface Stored {
+  key: string;
+  expect: number;
+  record: Backup;
+}
+
+type RunState = Pick<StackBackup, 'phase' | 'stack' | 'started_at' | 'trigger'>;
+
 /** Returns what the part of a stack's run needs to start now, or the obstacle. A run stops no server of another stack. */
-function startOfPart(context: PlanContext, subject: Subject, record: Backup, run: StackBackup): Start | Obstacle {
+function startOfPart(context: PlanContext, subject: Subject, record: Backup, run: RunState): Start | Obstacle {
   const isOwn = subject.service.stack === run.stack;
   const settings = { ...subject.settings, stops: subject.settings.stops && isOwn };
   const waitedMs = context.snapshot.nowMs - (timeoutStartMs(context, run.started_at) ?? 0);
@@ -406,7 +457,7 @@ function startOfPart(context: PlanContext, subject: Subject, record: Backup, run
 }
 
 /** Returns why a waiting part of a stack's run cannot start; undefined if it starts now, or after its slot's other work. */
-export function obstacleOfPart(context: PlanContext, run: StackBackup, part: Part): Obstacle | undefined {
+export function obstacleOfPart(context: PlanContext, run: RunState, part: Part): Obstacle | undefined {
   const { tables } = context.snapshot;
   const slot = String(part.slot);
   const service = tables.services.get(part.service)?.record;
@@ -471,9 +522,9 @@ function startOf(
  */
 function planStart(
   context: PlanContext,
-  { expect, key, record }: { key: string; expect: number; record: Backup },
+  { expect, key, record }: Stored,
   subject: Subject,
-  { app, content, revision, run, snapshot, stops, target }: Start,
+  { app, content, isBeside, revision, run, snapshot, stops, target }: Start,
   requests: string[],
 ): void {
   const { nonce, nowMs, tables } = context.snapshot;
@@ -499,19 +550,19 @@ function planStart(
     ...(snapshot ? { snapshot: snapshot.id } : { content, forget: idsToDelete(), ...(stops && { step: 'prepare' }) }),
     ...(run !== undefined && { run }),
   };
+  const attempt = { node_id: node, order_id: id, started_at: timestamp(nowMs) };
   const running = {
     task,
-    node_id: node,
-    order_id: id,
-    started_at: timestamp(nowMs),
+    ...attempt,
     requests,
     ...(revision !== undefined && { revision }),
     ...(run !== undefined && { run }),
   } as const;
 
+  const started: Backup = isBeside ? { ...record, verifying: { task: 'verify', ...attempt } } : { ...record, running };
   const what = snapshot ? `verify ${snapshot.id}` : `back up to ${target.name}`;
   const writes = [
-    { key, expect, record: { ...record, running } },
+    { key, expect, record: started },
     { key: context.key('volume-order', node, id), record: order, expect: 0 },
   ];
   // The order gives the node the password of the repository, so the data must still be on that node.
@@ -531,8 +582,8 @@ function deleteStrayOrders(context: PlanContext): void {
   const { backups, invalid, orders } = context.snapshot.tables;
   for (const entry of entriesOf(orders).sort(byKey)) {
     const [kind, service = '', slot = ''] = entry.record.owner.split('/');
-    if (kind !== 'backup' || backups.get(service)?.get(slot)?.record.running?.order_id === entry.record.order_id)
-      continue;
+    const { running, verifying } = backups.get(service)?.get(slot)?.record ?? {};
+    if (kind !== 'backup' || [running?.order_id, verifying?.order_id].includes(entry.record.order_id)) continue;
     if (!service || !slot || !invalid.has(context.key('backup', service, slot)))
       planAction(context, 'backup_advance', entry.key, 'no backup has this order', [remove(entry)]);
   }

@@ -2,19 +2,34 @@
 // Guarantees: only complete backups count, so the newest complete one stays, whatever fails later. A backup that stays
 // keeps all its parts.
 import type { StackBackup } from '#model/core/generated.ts';
-import { isAhead, parseTimestamp } from '#model/core/time.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { dayMs, isAhead, parseTimestamp } from '#model/core/time.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { trustedNowMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { hasEnded } from '#plan/volumes/move-record.ts';
 import { keptByTime, minRetentionDaysOf } from './retention.ts';
 import { backupsOfOpenUpdates, rollbackBackupsOf } from './rollback-backups.ts';
-import { runEntriesOf, runOf, stackBackupsOf, type WholeBackup } from './stack-backups.ts';
+import { runEntriesOf, runOf, servicesOf, stackBackupsOf, type WholeBackup, wholeBackupOf } from './stack-backups.ts';
 import { keepOf } from './stack-schedule.ts';
 
 /** How many records of incomplete backups stay. */
 const keptIncomplete = 10;
+
+/** The age at which the backups of a deleted stack expire: as far as the default retention reaches back. */
+const maxAgeOfDeletedMs = 183 * dayMs;
+
+/** Checks whether a stack has neither a record, valid or not, nor services. */
+export function isDeleted(tables: ClusterTables, stack: string): boolean {
+  const hasRecord = tables.stacks.has(stack) || tables.invalid.has(keyOf(tables.clusterId, 'stack', stack));
+  return !hasRecord && servicesOf(tables, stack).length === 0;
+}
+
+/** Checks whether a backup is so old that it expires if its stack is deleted. */
+export function isOld({ at }: { at: string }, nowMs: number): boolean {
+  return nowMs - (parseTimestamp(at) ?? nowMs) > maxAgeOfDeletedMs;
+}
 
 /**
  * Returns the backups of a stack whose parts must stay, as `STACK/ID`: those that its `keep` counts, those that can
@@ -25,12 +40,15 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
   const all = stackBackupsOf(tables, stack);
   const complete = all.filter(({ isComplete }) => isComplete);
   const namesOf = (backups: readonly WholeBackup[]): string[] => backups.map(({ record }) => runOf(record));
-  // The settings of a deleted or invalid stack are unknown.
-  if (!tables.stacks.has(stack)) return new Set(namesOf(all.filter(({ record }) => record.problem === undefined)));
+  // The settings of an invalid stack are unknown.
+  if (!tables.stacks.has(stack) && !isDeleted(tables, stack))
+    return new Set(namesOf(all.filter(({ record }) => record.problem === undefined)));
 
   const timeOf = ({ at }: WholeBackup): number => parseTimestamp(at) ?? 0;
   const trusted = complete.filter((backup) => !isAhead(timeOf(backup), trustedMs));
-  const counted = keptByTime(trusted.map(timeOf), keepOf(tables, stack), minDaysOf(tables, trusted));
+  const counted = tables.stacks.has(stack)
+    ? keptByTime(trusted.map(timeOf), keepOf(tables, stack), minDaysOf(tables, trusted))
+    : new Set(trusted.flatMap((backup, index) => (isOld(backup, trustedMs) ? [] : index)));
 
   const restored = [...tables.moves.values()].flatMap(({ record }) =>
     hasEnded(record) ? [] : (record.restore?.run ?? []),
@@ -44,8 +62,17 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
     ...[...restored, ...cloned].filter((run) => run.startsWith(`${stack}/`)),
     ...namesOf([...rollbackBackupsOf(tables, stack).values(), ...backupsOfOpenUpdates(tables, complete)]),
     ...namesOf(complete.filter(isVerified).slice(0, 1)),
+    ...namesOf(withBegunVerification(tables, complete).slice(0, 1)),
     ...namesOf(trusted.filter((_, index) => counted.has(index))),
   ]);
+}
+
+/** Returns the backups of which a part is verified, or is being verified. The other parts follow one by one. */
+function withBegunVerification({ orders }: ClusterTables, backups: readonly WholeBackup[]): WholeBackup[] {
+  const checked = new Set(entriesOf(orders).map(({ record }) => record.task === 'verify' && record.snapshot));
+  return backups.filter(({ parts }) =>
+    parts.some(({ snapshot }) => snapshot && (snapshot.readable_at !== undefined || checked.has(snapshot.id))),
+  );
 }
 
 /** Returns the longest minimum retention of the targets that have these backups. A deployer can name any other target. */
@@ -64,4 +91,13 @@ export function droppedRuns({ snapshot }: PlanContext, stack: string): Entry<Sta
   const failed = stackBackupsOf(tables, stack).filter(({ isComplete, record }) => !isComplete && record.ended_at);
   for (const { record } of failed.slice(0, keptIncomplete)) staying.add(runOf(record));
   return runEntriesOf(tables, stack).filter(({ record }) => !staying.has(runOf(record)));
+}
+
+/** Returns the records of a deleted stack's old backups that can no longer be restored whole. */
+export function expiredRuns({ snapshot }: PlanContext, stack: string): Entry<StackBackup>[] {
+  const { tables } = snapshot;
+  return runEntriesOf(tables, stack).filter(
+    ({ record }) =>
+      isOld({ at: record.created_at }, trustedNowMs(snapshot)) && !wholeBackupOf(tables, record).isComplete,
+  );
 }

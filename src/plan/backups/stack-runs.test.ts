@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { VolumeOrder } from '#model/core/generated.ts';
+import type { Service, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { stackBackupActivity } from '#plan/activities/backups.ts';
 import { databaseJobOf } from '#plan/databases/records.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { expiriesOf } from './expired.ts';
 import { newestWhole, partsOf, runOf, wholeBackupOf } from './stack-backups.ts';
 import { serverNamed, shopService, StackCluster } from './testing/stack-cluster.ts';
 
@@ -244,7 +245,7 @@ test("the backups that stacks keep of their server leave room in its record for 
   const at = timestamp(cluster.nowMs);
   const record = cluster.tables.backups.get('main')?.get('0')?.record ?? assert.fail();
 
-  // All backups of a deleted stack stay.
+  // The recent backups of a deleted stack stay.
   const runs = Array.from({ length: 990 }, (_, index) => ({ stack: index === 0 ? 'blog' : 'gone', id: `a${index}` }));
   for (const { id, stack } of runs)
     cluster.put(
@@ -281,4 +282,88 @@ test('the keep that all services with data share replaces that of their stack', 
   cluster.put('stack', { stack: 'shop' }, 'shop');
   for (let day = 0; day < 6; day++) cluster.wait(24 * hourS);
   assert.equal(cluster.snapshotsOf('shop-db').length, 3);
+});
+
+/** Creates the stack with no volume, and a database on the server `main`. */
+function withOnlyDatabase(more: Partial<Service> = {}): StackCluster {
+  const server = serverNamed('main');
+  const web = serviceOf('shop-web', { stack: 'shop', databases: [{ server: 'main', env: 'URL' }], ...more });
+  return new StackCluster([server.service, web, databaseJobOf(server, { server: 'main', stack: 'shop', name: 'web' })]);
+}
+
+function deleteShop(cluster: StackCluster): void {
+  for (const { key, record } of [...cluster.tables.services.values()]) if (record.stack === 'shop') cluster.delete(key);
+  cluster.delete(cluster.key('stack', 'shop'));
+}
+
+test('a stack whose only data is an attached database follows its schedule and its retention', () => {
+  const cluster = withOnlyDatabase();
+  for (let hour = 0; hour < 5; hour++) cluster.wait(hourS);
+  assert.deepEqual(
+    cluster.backups().map(({ at, isComplete, record }) => [at.slice(11, 13), isComplete, record.trigger]),
+    ['05', '04', '03'].map((hour) => [hour, true, 'schedule']),
+  );
+  assert.deepEqual(withOnlyDatabase({ backup: { enabled: false } }).backups(), []);
+});
+
+test('such a stack retries a failed run a few times, and requests none while its server is lost', () => {
+  const cluster = withOnlyDatabase();
+  cluster.ends = () => 'failed';
+  cluster.wait(hourS);
+  for (let minute = 0; minute < 40; minute++) cluster.wait(60);
+  assert.equal(cluster.backups().filter(({ isComplete }) => !isComplete).length, 5);
+
+  const last = cluster.newest().record;
+  cluster.die('n0');
+  for (let hour = 0; hour < 2; hour++) cluster.wait(hourS);
+  assert.equal(cluster.newest().record, last);
+});
+
+test("if no service has the stack's schedule, runs follow the least frequent one of theirs", () => {
+  for (const stop of [false, true]) {
+    const cluster = new StackCluster([
+      shopService('db', { backup: { schedule: '1800', stop } }),
+      shopService('web', { backup: { schedule: '7200', stop } }),
+    ]);
+    const hours = new Set<string>();
+    for (let turn = 0; turn < 8; turn++) {
+      cluster.wait(1800);
+      if (cluster.newest().isComplete) hours.add(cluster.newest().at.slice(11, 15));
+    }
+    assert.deepEqual([...hours], ['00:0', '02:0', '04:0']);
+  }
+});
+
+test('after six months, a deleted stack keeps only its newest backup of a shared server', () => {
+  const cluster = withOnlyDatabase();
+  cluster.backUp();
+  cluster.backUp();
+  const runs = cluster.backups().map(({ record }) => runOf(record));
+  assert.ok(runs.length > 1);
+  const remaining = () => [
+    cluster.backups().map(({ record }) => runOf(record)),
+    cluster.snapshotsOf('main').flatMap(({ run }) => run ?? []),
+  ];
+  deleteShop(cluster);
+  for (let month = 0; month < 5; month++) cluster.wait(30 * 24 * hourS);
+  assert.deepEqual(remaining(), [runs, runs]);
+
+  for (let month = 0; month < 3; month++) cluster.wait(30 * 24 * hourS);
+  assert.deepEqual(remaining(), [runs.slice(0, 1), runs.slice(0, 1)]);
+});
+
+test('an operator can delete the old backups of the volumes of a deleted stack, except the newest', () => {
+  const cluster = new StackCluster();
+  for (let hour = 0; hour < 2; hour++) cluster.wait(hourS);
+  deleteShop(cluster);
+  const expired = (): string[] => {
+    const record = cluster.tables.backups.get('shop-db')?.get('0')?.record ?? assert.fail();
+    return expiriesOf(cluster.tables, record, cluster.nowMs).flatMap((expiry) => expiry.expired.forget);
+  };
+  cluster.wait(180 * 24 * hourS);
+  assert.deepEqual(expired(), []);
+
+  cluster.wait(5 * 24 * hourS);
+  const [, ...earlier] = cluster.snapshotsOf('shop-db').map(({ id }) => id);
+  assert.deepEqual([expired(), earlier.length], [earlier, 2]);
 });

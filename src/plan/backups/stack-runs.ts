@@ -14,14 +14,18 @@ import { concerns, slotName } from '#plan/volumes/move-record.ts';
 import { advancePause, deleteStrayPauses, withPause } from './pause.ts';
 import { obstacleOfPart, requestPatienceMs } from './schedule.ts';
 import { type Part, partsOf, runEntriesOf, stateOfPart, wholeBackupOf } from './stack-backups.ts';
-import { droppedRuns } from './stack-retention.ts';
+import { droppedRuns, expiredRuns, isDeleted } from './stack-retention.ts';
+import { planStackTimers } from './stack-timer.ts';
 
 /** The limit of the schema. */
 const maxParts = 1000;
 /** A transaction has a limited number of writes. The next run deletes the rest. */
 const maxDropped = 32;
 
-/** Advances the oldest open run of each stack. Must run before `planBackups`. */
+/**
+ * Advances the oldest open run of each stack, and deletes the expired runs of deleted stacks. Must run before
+ * `planBackups`.
+ */
 export function planStackBackups(context: PlanContext): void {
   const { tables } = context.snapshot;
   const open = [...tables.stackBackups.keys()]
@@ -34,6 +38,12 @@ export function planStackBackups(context: PlanContext): void {
     else if (!entry.record.phase || !writtenKeys(context).has(entry.key)) advance(context, entry);
   }
   deleteStrayPauses(context);
+  planStackTimers(context);
+
+  for (const stack of [...tables.stackBackups.keys()].filter((name) => isDeleted(tables, name)).sort()) {
+    const expired = expiredRuns(context, stack).slice(0, maxDropped);
+    if (expired[0]) planAction(context, 'backup_request', expired[0].key, 'it has expired', expired.map(remove));
+  }
 }
 
 /**

@@ -10,16 +10,26 @@ import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
-import { isFrequent } from './frequent.ts';
+import { isFrequent, verifiesBeside } from './frequent.ts';
 import { backupSettingsOf, type EffectiveBackup } from './settings.ts';
 import type { Subject } from './slot-data.ts';
-import { hasStackBackups, partsOf, requestStackBackup, runEntriesOf, stateOfPart } from './stack-backups.ts';
+import {
+  hasStackBackups,
+  partsOf,
+  requestStackBackup,
+  runEntriesOf,
+  servicesOf,
+  stateOfPart,
+} from './stack-backups.ts';
 
 /** After so many failures in a row, a retry no longer saves other data again. */
 export const maxIncompleteRetries = 4;
 
 /** How long a slot that is due waits for an earlier run, or for its stack's deployment. */
 const patienceMs = 900_000;
+
+/** Of two schedules, the less frequent one needs longer for this many runs. */
+const comparedRuns = 8;
 
 /** Returns, by `SERVICE/SLOT`, the oldest run whose part in that slot has yet to start. */
 export function runsByWaitingSlot(tables: ClusterTables): Map<string, StackBackup> {
@@ -37,11 +47,11 @@ export function runsByWaitingSlot(tables: ClusterTables): Map<string, StackBacku
  * is open. Returns false if the slot is saved alone.
  */
 export function leaveToStack(context: PlanContext, { service: { stack }, settings }: Subject, record: Backup): boolean {
-  const { nonce, nowMs, tables } = context.snapshot;
+  const { nowMs, tables } = context.snapshot;
   if (stack === undefined || !tables.stacks.has(stack) || !hasStackBackups(tables)) return false;
 
   const slots = ownSlotsOf(tables, stack);
-  if (!sameJson(settings.schedule, scheduleOf(tables, stack, slots))) return false;
+  if (!schedulesOf(context, stack, slots).some((schedule) => sameJson(schedule, settings.schedule))) return false;
   if (slots.length > 1 && (record.backup?.failures ?? 0) > maxIncompleteRetries) return false;
 
   const isRecent = (since: string | undefined): boolean => nowMs - (timeoutStartMs(context, since) ?? 0) < patienceMs;
@@ -63,7 +73,7 @@ export function leaveToStack(context: PlanContext, { service: { stack }, setting
     return isDue && obstacle === undefined && verify?.problem === undefined;
   };
   const others = slots.filter(({ service, slot }) => service !== record.service || String(slot) !== record.slot);
-  if (isFrequent(settings.schedule) && others.some(awaitsVerification)) return true;
+  if (isFrequent(settings.schedule) && !verifiesBeside(settings) && others.some(awaitsVerification)) return true;
 
   const stopsEarly = ({ backup, service, settings: { stops }, slot }: OwnSlot): boolean => {
     const isThisSlot = service === record.service && String(slot) === record.slot;
@@ -72,10 +82,15 @@ export function leaveToStack(context: PlanContext, { service: { stack }, setting
   };
   if (slots.some(stopsEarly)) return false;
 
-  // All slots of the stack choose the same id in one plan.
-  const id = sha256Hex(`${nonce} ${stack} ${last?.key}`).slice(0, 8);
-  requestStackBackup(context, { stack, backup_id: id, trigger: 'schedule' });
+  requestScheduled(context, stack);
   return true;
+}
+
+/** Requests the next scheduled run of a stack. All its slots choose the same id in one plan. */
+export function requestScheduled(context: PlanContext, stack: string): void {
+  const { nonce, tables } = context.snapshot;
+  const id = sha256Hex(`${nonce} ${stack} ${runEntriesOf(tables, stack).at(-1)?.key}`).slice(0, 8);
+  requestStackBackup(context, { stack, backup_id: id, trigger: 'schedule' });
 }
 
 type OwnSlot = ReturnType<typeof ownSlotsOf>[number];
@@ -90,23 +105,57 @@ function ownSlotsOf(tables: ClusterTables, stack: string) {
 }
 
 /**
- * Returns the schedule of a stack's runs: that of the slots whose backup stops an app, or else the one that all slots
- * share, or else that of the stack. There is none if the slots that stop disagree.
+ * Returns the schedules at whose times a slot requests a run of its stack: those of the slots whose backup stops an
+ * app, or else the one that `sharedScheduleOf` chooses.
  */
-function scheduleOf(tables: ClusterTables, stack: string, slots: readonly OwnSlot[]): Schedule | undefined {
-  const stopping = slots.filter(({ settings }) => settings.stops);
-  const [first, ...others] = (stopping.length > 0 ? stopping : slots).map(({ settings }) => settings.schedule);
-  if (others.every((other) => sameJson(other, first))) return first;
-  return stopping.length > 0 ? undefined : backupSettingsOf({ stack }, tables).schedule;
+function schedulesOf(context: PlanContext, stack: string, slots: readonly OwnSlot[]): (Schedule | undefined)[] {
+  const all = slots.map(({ settings }) => settings);
+  const stopping = all.filter(({ stops }) => stops);
+  return stopping.length > 0 ? stopping.map(({ schedule }) => schedule) : [sharedScheduleOf(context, stack, all)];
 }
 
-/** Returns the retention of a stack's runs: the one that all its slots share, or else that of the stack. */
+/** Returns the schedule of a stack if one of these settings has that, or else the least frequent one of theirs. */
+export function sharedScheduleOf(
+  { snapshot }: PlanContext,
+  stack: string,
+  settings: readonly EffectiveBackup[],
+): Schedule | undefined {
+  const schedules = settings.flatMap(({ schedule }) => schedule ?? []);
+  const [first] = schedules;
+  if (schedules.every((schedule) => sameJson(schedule, first))) return first;
+
+  const ofStack = backupSettingsOf({ stack }, snapshot.tables).schedule;
+  if (schedules.some((schedule) => sameJson(schedule, ofStack))) return ofStack;
+
+  // It counts from a fixed time, so that each plan chooses the same one.
+  const spanOf = (schedule: Schedule): number => {
+    let atMs = 0;
+    for (let run = 0; run < comparedRuns; run++) atMs = snapshot.schedules.nextRun(schedule, atMs) ?? atMs;
+    return atMs;
+  };
+  return schedules.toSorted((a, b) => spanOf(b) - spanOf(a))[0];
+}
+
+/** Returns the settings of a stack's services that have a database on a server, unless their backups are off. */
+export function consumerSettingsOf(tables: ClusterTables, stack: string): EffectiveBackup[] {
+  return servicesOf(tables, stack)
+    .filter(({ databases }) => databases?.length)
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map((service) => backupSettingsOf(service, tables))
+    .filter(({ isEnabled }) => isEnabled);
+}
+
+/**
+ * Returns the retention of a stack's runs: the one that all its slots share, or without slots the consumers of its
+ * databases, or else that of the stack.
+ */
 export function keepOf(tables: ClusterTables, stack: string): EffectiveBackup['keep'] {
-  const [first, ...others] = ownSlotsOf(tables, stack).map(({ settings }) => settings.keep);
+  const ofSlots = ownSlotsOf(tables, stack).map(({ settings }) => settings);
+  const [first, ...others] = (ofSlots.length > 0 ? ofSlots : consumerSettingsOf(tables, stack)).map(({ keep }) => keep);
   return first && others.every((other) => sameJson(other, first)) ? first : backupSettingsOf({ stack }, tables).keep;
 }
 
-function isDeploying({ deploymentStatuses, deployments, stacks }: ClusterTables, stack: string): boolean {
+export function isDeploying({ deploymentStatuses, deployments, stacks }: ClusterTables, stack: string): boolean {
   const number = String(stacks.get(stack)?.record.deployment);
   return !!deployments.get(stack)?.has(number) && !hasOutcome(deploymentStatuses.get(stack)?.get(number)?.record);
 }

@@ -32,7 +32,7 @@ export function explainBackups(why: Why, name: string): void {
   const ageOf = (at: string | undefined): string =>
     at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`;
   for (const record of records.slice(0, maxSlots)) {
-    const { running } = record;
+    const running = record.running ?? record.verifying;
     const slot = `${name}/${record.slot}`;
     const {
       backup_at: lastBackupAt,
@@ -56,7 +56,8 @@ const verbs = { backup: 'backs up', verify: 'verifies the backup of' };
 
 /** Adds to the next steps of an explanation the backup or verification that runs, or else when each is due. */
 function followAttempts(why: Why, record: Backup): void {
-  const { obstacle, running } = record;
+  const { obstacle } = record;
+  const running = record.running ?? record.verifying;
   const slot = `${record.service}/${record.slot}`;
   if (running) return why.follow(`node ${running.node_id} ${verbs[running.task]} ${slot}`, 'now');
 

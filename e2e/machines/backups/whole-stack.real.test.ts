@@ -1,9 +1,12 @@
 // A stack with files, a database of its own and one on a shared server is backed up and restored by its name.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
+import { quote } from '#install/ssh/shell.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import {
   appOf,
+  containerOf,
   type DatabaseCommands,
   databaseCommands,
   postgres,
@@ -60,7 +63,7 @@ async function readAll() {
 }
 
 before(async () => {
-  cluster = await installCluster({ name: 'whole-stack', machines: [{}] });
+  cluster = await installCluster({ name: 'whole-stack', machines: [{}, { name: 'spare', joins: false }] });
   on = databaseCommands(cluster);
   await addDatabaseImages(cluster.machines, ['postgres']);
   await on.ctl('db', 'create', postgres(15), 'main', ...small);
@@ -111,4 +114,44 @@ test('a single volume is still restored alone', async () => {
   await writeAll('last');
   await on.ctl('backup', 'restore', 'shop-shop', '--yes');
   assert.deepEqual(await readAll(), { file: 'saved', attached: 'last', own: 'last', other: 'last', version: '1' });
+});
+
+test('a stack whose only data is an attached database gets a scheduled backup', async () => {
+  const app = {
+    image: postgres(15),
+    init: true,
+    entrypoint: ['sleep', '3600'],
+    'x-photoncloud': { databases: [{ server: 'main', env: 'URL' }] },
+  };
+  await cluster.first.write('/srv/notes/compose.yaml', JSON.stringify({ services: { app } }));
+  await on.ctl('stack', 'deploy', 'notes', '-f', '/srv/notes/compose.yaml', wait);
+  await waitFor('its backup', async () => / complete +1\/1 .* schedule/.test(await on.ctl('backup', 'list', 'notes')));
+});
+
+test('after a total loss during a run, a directory gives the stack the run before, which the store does not know', async (t) => {
+  const { first } = cluster;
+  const spare = cluster.machine(2);
+  const recoveryKey = /AGE-SECRET-KEY-1\w+/.exec(await on.ctl('cluster', 'recovery-key'))?.[0] ?? assert.fail();
+  await on.ctl('cluster', 'backup', '/srv/cluster.age');
+  for (const text of ['whole', 'cut']) {
+    await writeAll(text);
+    await on.ctl('backup', 'run', 'shop');
+  }
+
+  // The copy lacks the last part of the last run.
+  const archive = await first.must(`set -e; systemctl stop photoncloud-agent; cd /srv
+    rm "$(ls -t $(find backups -type f -path '*/shop-db/0/snapshots/*') | head -1)"
+    tar -c --exclude='locks/*' backups cluster.age | base64`);
+  await first.cutPower();
+  await spare.must('base64 -d | tar -x -C /srv', { input: archive });
+
+  const restore = 'photoncloud-ctl install --restore /srv/cluster.age --machines-are-off 2>&1';
+  const { code, stdout } = await spare.run(restore, { input: recoveryKey });
+  t.diagnostic(stdout);
+  const read = (service: string, script: string): Promise<string> =>
+    spare.must(`docker exec ${containerOf(service)} sh -ec ${quote(script)}`);
+  assert.equal((await read('shop-shop', 'cat /files/note')).trim(), 'whole');
+  assert.equal((await read('shop-db', psql('TABLE notes', ownUrl))).trim(), 'whole');
+  assert.match(stdout, /shop-shop\/0: the target has newer/);
+  assert.equal(code, 0);
 });

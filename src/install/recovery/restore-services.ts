@@ -43,6 +43,7 @@ import { deleteNodeKeys } from '#store/node-keys.ts';
 import { visible } from '#platform/terminal.ts';
 import { adminEnvironment, insist } from '#install/machine/admin.ts';
 import { closingAfter, type InstallContext, type InstallHost } from '#install/context.ts';
+import { listBackups } from './list-backups.ts';
 import { type FoundBackup, readUnfinished, runningAmong, saveUnfinished, type Unfinished } from './restore.ts';
 import { deleteNode } from '#ops/nodes/delete.ts';
 import { confirmRestore } from '#ops/install/restore.ts';
@@ -248,7 +249,8 @@ function rebuildRows({ clusterId }: InstallContext, stacks: readonly string[]): 
  * Restores the volumes onto this node, deletes the lost nodes that are then empty, and returns what is still missing.
  */
 async function restoreData(host: InstallHost, context: InstallContext, nodeId: string): Promise<Shortfall[]> {
-  const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId);
+  const listings = await listBackups(context, (await snapshotOf(context)).tables, nodeId);
+  const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId, listings);
   for (const move of start) moves.push((await createMove(context, move)).move);
   if (moves.length > 0)
     context.terminal.out(`restoring ${count(moves.flatMap(({ volumes = [] }) => volumes).length, 'volume')}\n`);

@@ -3,26 +3,63 @@ import { test } from 'node:test';
 import { timestamp } from '#model/core/time.ts';
 import { runOf } from '#plan/backups/stack-backups.ts';
 import { StackCluster } from '#plan/backups/testing/stack-cluster.ts';
-import { chosenAfterLoss, stackWarnings } from './stacks.ts';
+import { chosenAfterLoss, type Listings, stackWarnings } from './stacks.ts';
+
+const failsForDb: StackCluster['ends'] = ({ app, task }) =>
+  task === 'backup' && app?.service === 'shop-db' ? 'failed' : 'done';
+
+function chosenIds(cluster: StackCluster, listings: Listings = new Map()): string[] {
+  return chosenAfterLoss(cluster.tables, 'shop', listings).map(({ snapshot }) => snapshot);
+}
+
+function makeRemote(cluster: StackCluster): void {
+  const storage = { type: 's3', location: 'https://s3.example/b' } as const;
+  cluster.put('backup-target', { name: 'far', storage, created_at: timestamp(cluster.nowMs) }, 'far');
+}
 
 test('after a total loss, a stack gets its last complete backup, unless a slot was saved alone since', () => {
   const cluster = new StackCluster();
   const complete = cluster.newest();
-  cluster.ends = ({ app, task }) => (task === 'backup' && app?.service === 'shop-db' ? 'failed' : 'done');
+  cluster.ends = failsForDb;
   cluster.backUp();
-  assert.deepEqual(chosenAfterLoss(cluster.tables, 'shop'), [], 'a directory may have newer backups');
+  assert.deepEqual(chosenIds(cluster), [], 'a directory may have newer backups');
 
-  const storage = { type: 's3', location: 'https://s3.example/b' } as const;
-  cluster.put('backup-target', { name: 'far', storage, created_at: timestamp(cluster.nowMs) }, 'far');
+  makeRemote(cluster);
   assert.deepEqual(
-    chosenAfterLoss(cluster.tables, 'shop').map(({ snapshot }) => snapshot),
+    chosenIds(cluster),
     complete.parts.map(({ snapshot }) => snapshot?.id),
   );
 
   const record = cluster.tables.backups.get('shop-web')?.get('0')?.record ?? assert.fail();
   const alone = { id: 'aaaaaaaa', target: 'far', at: timestamp(cluster.nowMs) };
   cluster.put('backup', { ...record, snapshots: [alone, ...record.snapshots] }, 'shop-web', '0');
-  assert.deepEqual(chosenAfterLoss(cluster.tables, 'shop'), []);
+  assert.deepEqual(chosenIds(cluster), []);
+});
+
+test('if one part has failed for hours, each part gets its newest backup', () => {
+  const cluster = new StackCluster();
+  cluster.ends = failsForDb;
+  cluster.wait(2 * 3600);
+  makeRemote(cluster);
+  assert.ok(cluster.snapshotsOf('shop-web').every(({ run }) => run));
+  assert.deepEqual(chosenIds(cluster), []);
+});
+
+test('in a directory, a stack gets the newest run that has all parts, even if the store does not know it', () => {
+  const cluster = new StackCluster();
+  const saved = (id: string, run: string, minute: number) => ({
+    id,
+    content: 'dump' as const,
+    run: `shop/${run}`,
+    at: timestamp(cluster.nowMs + 60_000 * minute),
+  });
+  const cutAt = (minute: number): Listings =>
+    new Map([
+      ['shop-db/0', [saved('d2', 'whole', 10), saved('d1', 'early', 5)]],
+      ['shop-web/0', [saved('e3', 'cut', minute), saved('e2', 'whole', 10), saved('e1', 'early', 5)]],
+    ]);
+  assert.deepEqual(chosenIds(cluster, cutAt(15)), ['d2', 'e2']);
+  assert.deepEqual(chosenIds(cluster, cutAt(75)), []);
 });
 
 test('a stack that is restored from different runs gets a warning with the time between them', () => {

@@ -37,7 +37,7 @@ import {
   requestRestore,
 } from '#plan/moves/restore-request.ts';
 import { isReplicated, lacksOnlyNodes, replicaCopiesOf } from '#plan/volumes/replicated.ts';
-import { chosenAfterLoss, stackWarnings } from './stacks.ts';
+import { chosenAfterLoss, type Listings, stackWarnings } from './stacks.ts';
 
 /** The machine that has restored the cluster. */
 export interface Successor {
@@ -78,8 +78,8 @@ export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, suc
     ...entriesOf(tables.backups)
       .filter(onLost)
       .flatMap((entry) => {
-        const { running, ...rest } = entry.record;
-        return running ? replace(entry, rest) : [];
+        const { running, verifying, ...rest } = entry.record;
+        return running || verifying ? replace(entry, rest) : [];
       }),
     // A status from the backup must not count as an observation.
     ...[...tables.statuses.values()].map((entry) => replace(entry, { ...entry.record, observed_mod_revision: 0 })),
@@ -219,7 +219,13 @@ function lostVolumes(tables: ClusterTables): Volume[] {
  * in no backup must go to the successor, `nodeId`; others may go to any node. `others`: the moves that are planned
  * already.
  */
-function requestFor(context: PlanContext, volume: Volume, nodeId: string, others: readonly Move[]): Move | Obstacle {
+function requestFor(
+  context: PlanContext,
+  volume: Volume,
+  nodeId: string,
+  others: readonly Move[],
+  listings: Listings,
+): Move | Obstacle {
   const { tables } = context.snapshot;
   const service = tables.services.get(volume.service)?.record;
   if (!service) return { problem: 'its service is deleted or invalid', advice: 'apply the service' };
@@ -232,7 +238,7 @@ function requestFor(context: PlanContext, volume: Volume, nodeId: string, others
     {
       ...slotOf(volume),
       to,
-      chosen: chosenAfterLoss(tables, service.stack),
+      chosen: chosenAfterLoss(tables, service.stack, listings),
       trigger: 'operator',
       is_source_off: true,
       needs_all: true,
@@ -241,13 +247,22 @@ function requestFor(context: PlanContext, volume: Volume, nodeId: string, others
   );
 }
 
+/** Returns the stacks that have lost data. */
+export function lostStacks(tables: ClusterTables): Set<string> {
+  return new Set(lostVolumes(tables).flatMap(({ service }) => tables.services.get(service)?.record.stack ?? []));
+}
+
 /** Returns the restores of all lost data that can start now, and those that an earlier run has started. */
-export function planRestores(context: PlanContext, nodeId: string): { start: Move[]; running: Move[] } {
+export function planRestores(
+  context: PlanContext,
+  nodeId: string,
+  listings: Listings = new Map(),
+): { start: Move[]; running: Move[] } {
   const { tables } = context.snapshot;
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const start: Move[] = [];
   for (const volume of lostVolumes(tables)) {
-    const move = requestFor(context, volume, nodeId, [...underWay, ...start]);
+    const move = requestFor(context, volume, nodeId, [...underWay, ...start], listings);
     if (!('advice' in move)) start.push(move);
   }
   return { start, running: underWay.filter(({ restore }) => restore) };
@@ -267,7 +282,7 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
   const { tables } = context.snapshot;
   const volumeShortfalls = lostVolumes(tables).map((volume): Shortfall => {
     const slot = slotOf(volume);
-    const request = requestFor(context, volume, nodeId, []);
+    const request = requestFor(context, volume, nodeId, [], new Map());
     const name = slotName(slot);
     const { problem: failure = 'its restore has not started' } =
       movesOf(tables).findLast(({ record }) => concerns(record, slot))?.record ?? {};

@@ -118,6 +118,25 @@ test('a prepared restore is cancelled if the node returns, or if its instance is
   }
 });
 
+test('a prepared restore that resumes hours later does not undo the writes on a surviving node', () => {
+  const cluster = prepared();
+  cluster.pass(7200);
+  cluster.wait(30);
+  assert.deepEqual(new Set(moves(cluster).map(({ phase }) => phase)), new Set(['cancelled']));
+  assert.match(blocked(cluster), /would also undo the writes of shop-web\/0 in the 2h/);
+});
+
+test('a prepared restore is cancelled if a service no longer has recover when the fence has passed', () => {
+  const cluster = prepared();
+  const { recover: _recover, ...web } = cluster.tables.services.get('shop-web')?.record ?? assert.fail();
+  cluster.put('service', web);
+  for (let turn = 0; turn < 4; turn++) cluster.wait(30);
+  assert.deepEqual(
+    moves(cluster).flatMap(({ phase, service }) => (service === 'shop-web' ? phase : [])),
+    ['cancelled'],
+  );
+});
+
 test('a service without recover keeps its data, and the restore says how much younger that is', () => {
   const cluster = shop({ filesOn: 'n1', web: {} });
   lose(cluster);

@@ -129,10 +129,9 @@ function startRecovery(context: PlanContext, group: Group, slot: Slot, underWay:
       : requestAlone(context, group, requestRestore(context, { ...slot, ...request }, others));
   if ('advice' in moves) return moves.problem;
 
-  const groups = moves.map((move) => ({ move, group: groupOfRestore(tables, move, move.from) }));
-  const lost = groups.filter(({ move }) => move.restore?.is_source_off).map(({ group }) => group);
+  const lost = lostGroupsOf(tables, moves);
   const mayStillRun = lost.map((group) => whyNotStopped(context, group)).find((problem) => problem !== undefined);
-  const problem = whyNotNow(context, moves, lost) ?? (mayPrepare(context, moves, lost) ? undefined : mayStillRun);
+  const problem = whyNotNow(context, moves) ?? (mayPrepare(context, moves, lost) ? undefined : mayStillRun);
   if (problem !== undefined) return problem;
 
   const mismatch = mismatchOf(context, stack, moves);
@@ -148,9 +147,14 @@ function startRecovery(context: PlanContext, group: Group, slot: Slot, underWay:
   const reason = `node ${group.node} is ${context.nodes.get(group.node).health}; ${restored}`;
   planAction(context, 'move_start', writes[0]?.key ?? '', reason, writes, agentsStillAbsent);
 
-  for (const { group, move } of groups) if (move.to !== move.from) reserve(context, group, move.to);
+  for (const move of moves)
+    if (move.to !== move.from) reserve(context, groupOfRestore(tables, move, move.from), move.to);
   underWay.push(...moves);
   return undefined;
+}
+
+function lostGroupsOf(tables: ClusterTables, moves: readonly Move[]): Group[] {
+  return moves.filter(({ restore }) => restore?.is_source_off).map((move) => groupOfRestore(tables, move, move.from));
 }
 
 /**
@@ -182,11 +186,12 @@ function mayPrepare(context: PlanContext, moves: readonly Move[], lost: readonly
 }
 
 /**
- * Returns why the restores of the `lost` groups must not start now. The backups must be recent enough, and the instances
+ * Returns why these automatic restores must not start now. The backups must be recent enough, and the instances
  * must stop by themselves. A failed restore is retried with a backoff, and a cancelled one never.
  */
-function whyNotNow(context: PlanContext, moves: readonly Move[], lost: readonly Group[]): string | undefined {
+export function whyNotNow(context: PlanContext, moves: readonly Move[]): string | undefined {
   const { nodes, snapshot } = context;
+  const lost = lostGroupsOf(snapshot.tables, moves);
   const lostMs = Math.min(...lost.map(({ node }) => lostSinceOf(nodes.get(node), context)));
   const problems = [
     ...moves.map((move) => whyTooOld(context, move, lostMs)),

@@ -37,7 +37,7 @@ import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group, Obstacle } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { haveFences } from '#plan/nodes/disconnect.ts';
-import { machineStateOf, whyMayRun, whyNotStopped } from './recover.ts';
+import { machineStateOf, whyMayRun, whyNotNow, whyNotStopped } from './recover.ts';
 import {
   backupOf,
   groupOfRestore,
@@ -52,6 +52,7 @@ import {
   isPastReturn,
   mayStartTogether,
   maySwitchTogether,
+  movesWith,
   runningInStack,
   whyAbandoned,
   whyDatabasesFailed,
@@ -117,10 +118,17 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   return maySwitch ? switchOver(step, restore, group, orders) : move;
 }
 
-/** Removes `awaits_fence` from a restore once the instances of its lost node must have stopped. */
+/**
+ * Removes `awaits_fence` from a restore once the instances of its lost node must have stopped. Cancels the restore if it
+ * could no longer start then.
+ */
 function awaitFence(step: Step, { awaits_fence: _awaited, ...restore }: Restore, group: Group): Move {
   const { context, move } = step;
   if (context.nodes.massLoss || whyNotStopped(context, group) !== undefined) return move;
+
+  const together = movesWith(context.snapshot.tables, move);
+  const refusal = whyNotNow(context, together.length > 0 ? together : [move]);
+  if (refusal !== undefined) return end(step, 'cancelled', refusal);
   return write(step, { ...move, restore }, [], agentAbsentGuard(context, context.nodes.get(group.node)));
 }
 

@@ -334,6 +334,21 @@ test("if no service has the stack's schedule, runs follow the least frequent one
   }
 });
 
+test('the schedule of one service neither saves nor stops another one, whose stack has turned backups off', () => {
+  for (const stop of [false, true]) {
+    const cluster = new StackCluster([
+      shopService('db', { backup: { enabled: true, schedule: '3600', stop } }),
+      shopService('web', { backup: { stop } }),
+    ]);
+    cluster.put('stack', { stack: 'shop', backup: { enabled: false } }, 'shop');
+    const newestOf = (service: string) => cluster.snapshotsOf(service)[0]?.id;
+    const [db, web] = [newestOf('shop-db'), newestOf('shop-web')];
+    cluster.wait(hourS);
+    assert.notEqual(newestOf('shop-db'), db);
+    assert.equal(newestOf('shop-web'), web);
+  }
+});
+
 test('after six months, a deleted stack keeps only its newest backup of a shared server', () => {
   const cluster = withOnlyDatabase();
   cluster.backUp();

@@ -51,6 +51,8 @@ export function leaveToStack(context: PlanContext, { service: { stack }, setting
   if (stack === undefined || !tables.stacks.has(stack) || !hasStackBackups(tables)) return false;
 
   const slots = ownSlotsOf(tables, stack);
+  // A run would also save a slot whose stack or cluster has turned its backups off.
+  if (slots.some((slot) => !slot.settings.isEnabled)) return false;
   if (!schedulesOf(context, stack, slots).some((schedule) => sameJson(schedule, settings.schedule))) return false;
   if (slots.length > 1 && (record.backup?.failures ?? 0) > maxIncompleteRetries) return false;
 

@@ -40,15 +40,17 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
   const all = stackBackupsOf(tables, stack);
   const complete = all.filter(({ isComplete }) => isComplete);
   const namesOf = (backups: readonly WholeBackup[]): string[] => backups.map(({ record }) => runOf(record));
+  const succeeded = all.filter(({ record }) => record.problem === undefined);
   // The settings of an invalid stack are unknown.
-  if (!tables.stacks.has(stack) && !isDeleted(tables, stack))
-    return new Set(namesOf(all.filter(({ record }) => record.problem === undefined)));
+  if (!tables.stacks.has(stack) && !isDeleted(tables, stack)) return new Set(namesOf(succeeded));
 
   const timeOf = ({ at }: WholeBackup): number => parseTimestamp(at) ?? 0;
   const trusted = complete.filter((backup) => !isAhead(timeOf(backup), trustedMs));
+  const indexes = keptByTime(trusted.map(timeOf), keepOf(tables, stack), minDaysOf(tables, trusted));
+  // No new backup of a deleted stack replaces one that has lost a part.
   const counted = tables.stacks.has(stack)
-    ? keptByTime(trusted.map(timeOf), keepOf(tables, stack), minDaysOf(tables, trusted))
-    : new Set(trusted.flatMap((backup, index) => (isOld(backup, trustedMs) ? [] : index)));
+    ? trusted.filter((_, index) => indexes.has(index))
+    : succeeded.filter((backup) => !isOld(backup, trustedMs));
 
   const restored = [...tables.moves.values()].flatMap(({ record }) =>
     hasEnded(record) ? [] : (record.restore?.run ?? []),
@@ -63,7 +65,7 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
     ...namesOf([...rollbackBackupsOf(tables, stack).values(), ...backupsOfOpenUpdates(tables, complete)]),
     ...namesOf(complete.filter(isVerified).slice(0, 1)),
     ...namesOf(withBegunVerification(tables, complete).slice(0, 1)),
-    ...namesOf(trusted.filter((_, index) => counted.has(index))),
+    ...namesOf(counted),
   ]);
 }
 

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service, VolumeOrder } from '#model/core/generated.ts';
-import { timestamp } from '#model/core/time.ts';
+import { dayMs, timestamp } from '#model/core/time.ts';
 import { stackBackupActivity } from '#plan/activities/backups.ts';
 import { databaseJobOf } from '#plan/databases/records.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { expiriesOf } from './expired.ts';
 import { newestWhole, partsOf, runOf, wholeBackupOf } from './stack-backups.ts';
+import { keptRuns } from './stack-retention.ts';
 import { serverNamed, shopService, StackCluster } from './testing/stack-cluster.ts';
 
 const hourS = 3600;
@@ -365,6 +366,16 @@ test('after six months, a deleted stack keeps only its newest backup of a shared
 
   for (let month = 0; month < 3; month++) cluster.wait(30 * 24 * hourS);
   assert.deepEqual(remaining(), [runs.slice(0, 1), runs.slice(0, 1)]);
+});
+
+test('a recent backup of a deleted stack keeps its other parts if one is lost', () => {
+  const cluster = new StackCluster();
+  const run = runOf(cluster.newest().record);
+  deleteShop(cluster);
+  const record = cluster.tables.backups.get('shop-web')?.get('0')?.record ?? assert.fail();
+  cluster.put('backup', { ...record, snapshots: [] }, 'shop-web', '0');
+  assert.deepEqual([...keptRuns(cluster.tables, 'shop', cluster.nowMs)], [run]);
+  assert.deepEqual([...keptRuns(cluster.tables, 'shop', cluster.nowMs + 184 * dayMs)], []);
 });
 
 test('an operator can delete the old backups of the volumes of a deleted stack, except the newest', () => {

@@ -98,7 +98,9 @@ async function deleteExpired(
 ): Promise<DeletionStarted> {
   const expiries = entriesOf(tables.backups)
     .filter(({ record }) => isSelected(record))
-    .flatMap(({ record }) => expiriesOf(tables, record, context.clock.now()).map((expiry) => ({ ...expiry, record })));
+    .flatMap(({ record }) =>
+      expiriesOf(tables, record, context.clock.trustedNow()).map((expiry) => ({ ...expiry, record })),
+    );
   const minimum = advise`A target's minimum retention keeps one backup a day, whatever backup.keep says. To lower it, repeat ${commandName('addBackupTarget')} with --keep-keys --min-retention DAYS`;
   if (expiries.length === 0)
     throw new PhotonError('not_found', `there are no expired backups${slots === undefined ? '' : ` of ${slots}`}`, {

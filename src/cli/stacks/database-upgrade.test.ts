@@ -6,11 +6,13 @@ import { expect, run } from '#cli/testing/users.ts';
 import type { Grant, Run, Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import { startDatabaseUpgrade } from '#ops/databases/upgrade.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { recordsIn } from '#plan/databases/change.ts';
+import { reservedBy } from '#plan/grants/reserved.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const path = '/var/lib/postgresql/data';
@@ -228,4 +230,36 @@ test('a job that is deleted or loses its marker during the upgrade does not keep
     cluster.settle();
     assert.deepEqual([changeIn(cluster).outcome, grantsIn(cluster)], ['failed', before]);
   }
+});
+
+/** Returns the requests of a call without a confirmation. */
+async function requestsIn(context: OpContext, confirmed: string[] = []) {
+  const call = startDatabaseUpgrade(context, { server: 'shop-db', image, confirmed });
+  const thrown = await call.catch((thrown: unknown) => thrown);
+  return thrown instanceof GrantNeeded ? thrown.requests : assert.fail('no confirmation was needed');
+}
+
+test('the name of the new volume does not follow from the records, nor from a used confirmation', async (t) => {
+  const { context, fromModel, toModel } = await withServer(t, published, 'shop_data');
+  const [first, second] = [await requestsIn(context), await requestsIn(context)];
+  assert.notDeepEqual(first[0]?.access, second[0]?.access);
+
+  const confirmed = first.map(({ id }) => id);
+  await startDatabaseUpgrade(context, { server: 'shop-db', image, confirmed });
+  const cluster = await toModel();
+  cluster.endsWith = () => 1;
+  cluster.settle();
+  await fromModel(cluster);
+  assert.notDeepEqual((await requestsIn(context, confirmed))[0]?.access, first[0]?.access);
+});
+
+test('no record names the new volume before all are written, and the terms for it reserve it', async (t) => {
+  const { context } = await withServer(t, published, 'shop_data');
+  const confirmed = (await requestsIn(context)).map(({ id }) => id);
+  const { request_id: id = '' } = await startDatabaseUpgrade(context, { server: 'shop-db', image, confirmed });
+  const naming = (await context.store.list('photoncloud/')).kvs.filter(({ value }) => value.includes(id));
+  assert.equal(new Set(naming.map(({ modRevision }) => modRevision)).size, 1);
+
+  const own = (await readRecords(context, 'grant')).filter(({ service }) => service === 'shop-db');
+  assert.ok(reservedBy(own).volumes.includes(`shop_data-pg18-${id}`));
 });

@@ -1,37 +1,64 @@
-// Writes the jobs of a database upgrade, with the grants that they and the new version need.
+// Plans the jobs of a database upgrade, with the grants that they and the new version need.
 // Guarantees: an operator confirms each, and only for a server that its present grant covers. So nothing is granted that
-// a deployer has written since. A grant for later revisions is not extended.
+// a deployer has written since. A grant for later revisions is not extended. No deployer can know the name of the
+// new volume, and so fill it, before it is reserved.
 import { advise, commandFor } from '#model/core/advice.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { Grant, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { changeRecord } from '#ops/store/change.ts';
+import { readOne } from '#ops/store/read.ts';
 import { grantSubject } from '#ops/write/change.ts';
-import { GrantRecords } from '#ops/write/grant-records.ts';
-import type { Consent } from '#ops/write/grant-requests.ts';
+import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
 import { confirmedGrants, planGrants, type Subject } from '#ops/write/grants.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
-import { planChanges, writeChanges } from '#ops/write/write.ts';
+import { planChanges } from '#ops/write/write.ts';
+import { entryIn } from '#plan/core/entries.ts';
 import { withPin } from '#plan/databases/kept-image.ts';
 import { afterUpgrade, type Upgrade } from '#plan/databases/upgrade.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { isTagged } from '#plan/images/reference.ts';
-import { checkWritten } from './steps.ts';
+import type { Write } from '#store/commit.ts';
 
 /**
- * Writes the jobs of the upgrade of `stored` with their grants, and adds the terms for the new version to its grant.
- * Throws `invalid_argument` if that does not cover it, and `GrantNeeded` until the requests are confirmed.
+ * Returns the id of an upgrade of `stored`, and the writes of its jobs, of their grants, and of the terms for the new
+ * version. Throws `invalid_argument` if its grant does not cover it, and `GrantNeeded` until the requests are confirmed.
  */
-export async function writeGrantedJobs(
+export async function planGrantedJobs(
   context: OpContext,
   stored: Service,
-  upgrade: Upgrade,
+  upgradeWith: (id: string) => Promise<Upgrade>,
   confirmed: Consent['confirmed'] = [],
-): Promise<void> {
+): Promise<{ id: string; writes: Write[] }> {
+  // The call that confirms must get the same id, so the id of each request begins with a random seed.
+  const seed = /^[0-9a-f]{32}(?=\.)/.exec(confirmed[0] ?? '')?.[0] ?? context.random.hex(16);
+  const grant = entryIn(await readOne(context, 'grant', [stored.name]));
+  // The upgrade changes the grant, so a seed never gives an id again. Six digits are few enough for a deployer to guess.
+  const id = sha256Hex(`${seed} ${grant?.modRevision}`).slice(0, grant ? 12 : 6);
+
+  const ownIds = confirmed.map((requestId) => requestId.replace(`${seed}.`, ''));
+  try {
+    return { id, writes: await writesOf(context, stored, grant, await upgradeWith(id), ownIds) };
+  } catch (thrown) {
+    if (!(thrown instanceof GrantNeeded)) throw thrown;
+    const requests = thrown.requests.map((request) => ({ ...request, id: `${seed}.${request.id}` }));
+    throw new GrantNeeded(requests, thrown.mayGrant);
+  }
+}
+
+async function writesOf(
+  context: OpContext,
+  stored: Service,
+  entry: Entry<Grant> | undefined,
+  upgrade: Upgrade,
+  confirmed: readonly string[],
+): Promise<Write[]> {
   const { name } = stored;
   const upgraded = afterUpgrade(upgrade, false);
-  const [grant] = await new GrantRecords(context).valid('grant', name);
+  const grant = entry?.record;
   const needsNewTerms = isGrantedAsItIs(stored, grant);
   // The dump gets the image, the environment and the data of the stored record, even if the new version needs no grant.
   await checkCovered(context, stored);
@@ -46,12 +73,15 @@ export async function writeGrantedJobs(
   const subjects = [...(needsNewTerms ? [subjectOf(context, upgraded, stored)] : []), ...jobs.map(grantSubject)];
   const consent = { confirmed, laterRevisions: grant?.later_revisions === true };
   const grants = await confirmedGrants(context, subjects, consent);
-  const grantsOfJobs = grants.filter(({ service }) => service !== name);
-  checkWritten(await writeChanges(context, jobs, consent, grantsOfJobs));
+  const writes = [
+    ...jobs.map(({ manifest, record }) => ({ key: manifest.key, expect: 0, value: encodeRecord(record) })),
+    ...grants.filter(({ service }) => service !== name).map(({ write }) => write),
+  ];
 
   const { access, spec_sha256: spec } = grants.find(({ service }) => service === name)?.after ?? {};
-  if (access && spec !== undefined)
-    await changeRecord(context, 'grant', [name], (record) => ({ ...record, upgrade: { access, spec_sha256: spec } }));
+  if (!entry || !access || spec === undefined) return writes;
+  const value = encodeRecord({ ...entry.record, upgrade: { access, spec_sha256: spec } });
+  return [...writes, { key: entry.key, expect: entry.modRevision, value }];
 }
 
 function subjectOf({ clusterId }: OpContext, record: Service, before: Service): Subject {

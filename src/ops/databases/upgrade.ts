@@ -2,7 +2,6 @@
 // Guarantees: the user writes the jobs, so the roles, grants and quotas of the user decide what they may run and mount.
 import { type Advice, advise, commandFor, textOf } from '#model/core/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
-import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
@@ -12,7 +11,7 @@ import { lastDatabaseOf, upgradableServerOf, whyNotUpgradable } from '#plan/data
 import { isOfDatabase, type Server } from '#plan/databases/records.ts';
 import { planDatabaseUpgrade, type Upgrade, upgradeOf, type UpgradeRequest } from '#plan/databases/upgrade.ts';
 import { unknownImage, wholeImage } from './servers.ts';
-import { writeGrantedJobs } from './upgrade-grants.ts';
+import { planGrantedJobs } from './upgrade-grants.ts';
 import { readLastChange, requestChange } from './change.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { whyNoReplicas } from '#plan/databases/replicas.ts';
@@ -43,7 +42,7 @@ export async function startDatabaseUpgrade(
   { confirmed, server: name, trust, ...input }: DatabaseUpgradeInput,
 ): Promise<StartedUpgrade> {
   const image = wholeImage(input.image);
-  const { modRevision, server } = await readUpgradable(context, name);
+  const server = await readUpgradable(context, name);
   const last = await readLastChange(context, name, ({ upgrade }) => upgrade?.image === image);
   if (last.change && last.change.outcome === undefined)
     return { image, request_id: last.change.request_id, under_way: true };
@@ -56,20 +55,20 @@ export async function startDatabaseUpgrade(
     });
   if (!isBegun && server.image === image) return { image, under_way: false };
 
-  // The call that confirms the host access must get the same names for the jobs and the volume.
-  const id = sha256Hex(`${name} ${image} ${modRevision} ${last.modRevision}`).slice(0, 6);
-  if (!isBegun) {
-    const upgrade = await planUpgrade(context, server, image, { id, trusted: trust });
-    await writeGrantedJobs(context, server.service, upgrade, confirmed);
-  }
-  return { image, ...(await requestChange(context, server.service, last, { request_id: id, upgrade: { image } })) };
+  const upgradeWith = (id: string): Promise<Upgrade> => planUpgrade(context, server, image, { id, trusted: trust });
+  const { id, writes } = isBegun
+    ? { id: context.random.hex(3), writes: [] }
+    : await planGrantedJobs(context, server.service, upgradeWith, confirmed);
+
+  // One transaction, so that the new volume is reserved as soon as a deployer can read its name.
+  const request = { request_id: id, upgrade: { image } };
+  return { image, ...(await requestChange(context, server.service, last, request, writes)) };
 }
 
 /** Reads a server that has upgrades. Throws as `readValid`, and `invalid_argument` for another service. */
-async function readUpgradable(context: OpContext, name: string): Promise<{ modRevision: number; server: Server }> {
-  const { modRevision, record } = await readValid(context, 'service', [name]);
-  const server = upgradableServerOf(record);
-  if (server) return { modRevision, server };
+async function readUpgradable(context: OpContext, name: string): Promise<Server> {
+  const server = upgradableServerOf((await readValid(context, 'service', [name])).record);
+  if (server) return server;
   throw new PhotonError('invalid_argument', 'is not a database server of db create, or the PostgreSQL of a stack', {
     where: `service/${name}`,
     next: 'A newer MariaDB, MySQL, MongoDB or Redis opens the data itself: change the image in its file, and deploy',

@@ -17,7 +17,7 @@ type Mount = NonNullable<Run['volumes']>[number];
 const home = '/var/lib/postgresql';
 /** Where the image has its volume before version 18. */
 const earlyDataPath = `${home}/data`;
-const upgradedSuffix = /-pg(\d+)-[0-9a-f]{6}$/;
+const upgradedSuffix = /-pg(\d+)-(?:[0-9a-f]{6}|[0-9a-f]{12})$/;
 
 /** Returns a service as a server that `db upgrade` knows. `version` is empty for a tag such as `latest`. */
 export function upgradableServerOf(service: Service | undefined): Server | undefined {

@@ -34,12 +34,12 @@ export function isIndirect(access: string): boolean {
   return ['data', 'name', 'namespaces', 'port'].includes(parseAccess(access).kind);
 }
 
-type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>;
+type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous' | 'upgrade'>;
 
 /**
  * Returns the volumes, namespaces and names that these grants reserve, including those of the previous revisions that
- * they cover. It starts with the grants that have host access, and adds each grant that shares something with those,
- * until none is added.
+ * they cover, and of an upgrade. It starts with the grants that have host access, and adds each grant that shares
+ * something with those, until none is added.
  */
 export function reservedBy(grants: readonly Holder[]): Reserved {
   if (grants.length === 0) return nothingReserved;
@@ -81,9 +81,9 @@ export function isName(access: string): boolean {
 }
 
 /** Returns what a grant would reserve. A grant for later revisions counts only with its previous terms. */
-function claimOf({ access, later_revisions: isLater, previous = [], service }: Holder) {
+function claimOf({ access, later_revisions: isLater, previous = [], service, upgrade }: Holder) {
   const own = isLater ? [] : access;
-  const all = [...own, ...previous.flatMap((terms) => terms.access)];
+  const all = [...own, ...previous.flatMap((terms) => terms.access), ...(upgrade?.access ?? [])];
   // An external volume that does not exist yet could be created by a confined service.
   const volumes = all
     .map(parseAccess)

@@ -11,6 +11,8 @@ import { startDatabaseUpgrade } from '#ops/databases/upgrade.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
+import { whyForbidden } from '#plan/access/authorize.ts';
+import { Owners } from '#plan/access/owners.ts';
 import { recordsIn } from '#plan/databases/change.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -262,4 +264,48 @@ test('no record names the new volume before all are written, and the terms for i
 
   const own = (await readRecords(context, 'grant')).filter(({ service }) => service === 'shop-db');
   assert.ok(reservedBy(own).volumes.includes(`shop_data-pg18-${id}`));
+});
+
+test('until an upgrade with grants has ended, a deployer cannot change or delete its record', async (t) => {
+  const { request, toModel } = await withServer(t, bound, '/srv/pgdata', '--later-revisions');
+  await request();
+  const cluster = await toModel();
+  const refusalOf = (role: 'deployer' | 'operator', after: string | undefined): string | undefined =>
+    whyForbidden(
+      { name: 'anna', roles: [{ role }] },
+      {
+        type: 'write',
+        key: keyOf('demo', 'database-change', 'shop-db'),
+        before: JSON.stringify(changeIn(cluster)),
+        after,
+      },
+      { clusterId: 'demo', owners: new Owners() },
+    );
+  const other = JSON.stringify({ ...changeIn(cluster), request_id: 'abcdef', upgrade: { image } });
+  const open = JSON.stringify(changeIn(cluster));
+
+  for (const after of [undefined, 'invalid', other])
+    assert.match(refusalOf('deployer', after) ?? '', /only an operator/);
+  assert.equal(refusalOf('operator', undefined), undefined);
+
+  cluster.settle();
+  assert.equal(refusalOf('deployer', other), undefined);
+  assert.match(refusalOf('deployer', open) ?? '', /only an operator/);
+});
+
+test('an upgrade leaves no grants if its server is deleted, or if that or a job leaves the stack', async (t) => {
+  const { context, request, toModel } = await withServer(t, bound, '/srv/pgdata');
+  const before = await readRecords(context, 'grant');
+  await request();
+
+  for (const act of ['delete the server', 'move the server', 'move the job']) {
+    const cluster = await toModel();
+    const name = act === 'move the job' ? `shop-db-dump-${changeIn(cluster).request_id}` : 'shop-db';
+    const { key, record } = cluster.tables.services.get(name) ?? assert.fail();
+    const { stack: _stack, ...withoutStack } = record;
+    if (act === 'delete the server') cluster.delete(key);
+    else cluster.put('service', withoutStack);
+    cluster.settle();
+    assert.deepEqual(grantsIn(cluster), before, act);
+  }
 });

@@ -3417,6 +3417,10 @@ export interface DatabaseChange {
      */
     image: string;
     /**
+     * An operator has granted access for it. Until it ends, only an operator can change or delete this record.
+     */
+    has_grants?: boolean;
+    /**
      * Has the data from before the upgrade. Set once the data is upgraded.
      */
     previous_volume?: string;

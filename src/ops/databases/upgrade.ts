@@ -3,6 +3,7 @@
 import { type Advice, advise, commandFor, textOf } from '#model/core/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { parseKey } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
@@ -60,8 +61,9 @@ export async function startDatabaseUpgrade(
     ? { id: context.random.hex(3), writes: [] }
     : await planGrantedJobs(context, server.service, upgradeWith, confirmed);
 
+  const hasGrants = writes.some(({ key }) => parseKey(context.clusterId, key)?.kind === 'grant');
+  const request = { request_id: id, upgrade: { image, ...(hasGrants && { has_grants: true }) } };
   // One transaction, so that the new volume is reserved as soon as a deployer can read its name.
-  const request = { request_id: id, upgrade: { image } };
   return { image, ...(await requestChange(context, server.service, last, request, writes)) };
 }
 

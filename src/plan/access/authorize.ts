@@ -279,6 +279,13 @@ function contentRefusal(
   if (rule.toDelete && !hasRole(principal, rule.toDelete) && after !== '' && !recordIn(clusterId, key, after))
     return after === undefined ? `only an ${rule.toDelete} deletes it` : 'it is invalid';
 
+  if (rule.onlyForOperators && !hasRole(principal, 'operator'))
+    for (const value of [before, after]) {
+      const record = recordIn(clusterId, key, value);
+      const what = record && rule.onlyForOperators(record);
+      if (what !== undefined) return `only an operator changes ${what}`;
+    }
+
   for (const role of ['operator', 'admin'] as const) {
     const check = role === 'admin' ? 'needsAdmin' : 'needsOperator';
     if (!rule[check] || hasRole(principal, role)) continue;

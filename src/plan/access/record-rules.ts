@@ -1,6 +1,7 @@
 // Which roles read and write each kind of record through the API. authorize.ts applies the rows. Pure.
 // Guarantees: a kind without a row does not compile. A role for stacks reads and writes only what a row allows.
 import type * as t from '#model/core/generated.ts';
+import { holdsGrants } from '#model/databases/marker.ts';
 import { isObject, sameJson } from '#model/core/json.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
@@ -34,6 +35,8 @@ export interface RecordRule<R> {
   needsOperator?(after: R, before: R | undefined): string | undefined;
   /** The same for the role `admin`. */
   needsAdmin?(after: R, before: R | undefined): string | undefined;
+  /** What the record is, if only an operator for the cluster may write, replace or delete it. */
+  onlyForOperators?(record: R): string | undefined;
   /** Why this user may not write this record, whatever the role is; undefined if the user may. */
   authorRefusal?(principal: Principal, after: R, stored: { before: R | undefined; owners: Owners }): string | undefined;
   /** Whether a role for these stacks reads the record. */
@@ -166,6 +169,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     toWrite: 'deployer',
     needsOperator: (after, before) =>
       after.restore && !sameJson(after, { ...before, cancelled: true }) ? 'restores a database' : undefined,
+    onlyForOperators: (change) => (holdsGrants(change) ? 'an upgrade with host access' : undefined),
     isSeen: (scope, shown) =>
       seenWithService.isSeen(scope, shown) && (!shown.fields() || hasStacksOf(scope, shown.fields() ?? {})),
     changeRefusal: (scope, after) =>

@@ -7,6 +7,7 @@ import type { DatabaseChange } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
+import { holdsGrants } from '#model/databases/marker.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -15,7 +16,7 @@ import { upgradableServerOf } from './compose-server.ts';
 import { serverOf } from './records.ts';
 import { nextOfRestore } from './restore-steps.ts';
 import { nextOfRotation } from './rotation-steps.ts';
-import { lastWrites, removeJobs } from './upgrade-grants.ts';
+import { lastWrites } from './upgrade-grants.ts';
 import { nextOfUpgrade } from './upgrade-steps.ts';
 
 const maxTextLength = 1024;
@@ -30,7 +31,7 @@ export function advanceDatabaseChanges(context: PlanContext): void {
     if (!services.has(name))
       planAction(context, 'database_advance', entry.key, 'its server was deleted', [
         remove(entry),
-        ...removeJobs(context, entry.record),
+        ...lastWrites(context, undefined, entry.record),
       ]);
     else if (entry.record.outcome === undefined) advance(context, entry);
   }
@@ -39,7 +40,12 @@ export function advanceDatabaseChanges(context: PlanContext): void {
 /** Plans the next step of a database change, and writes its record if that has changed. */
 function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
   const { key, record: before } = entry;
-  const { change, retryAt, writes = [] } = validStep(context, before, nextStep(context, before));
+  const step = validStep(context, before, nextStep(context, before));
+  const { change, retryAt } = step;
+  // However an upgrade ends, its grants end with it.
+  const server = context.snapshot.tables.services.get(before.service)?.record;
+  const writes =
+    step.writes ?? (holdsGrants(before) && !holdsGrants(change) ? lastWrites(context, server, before) : []);
   context.blocked.push({ key, ...explainChange(before), ...(retryAt !== undefined && { retryAt }) });
 
   const next = { ...change };

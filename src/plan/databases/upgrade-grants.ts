@@ -2,7 +2,7 @@
 // Guarantees: a grant gets only terms that an operator has confirmed: its own, or those in its field `upgrade`.
 import type { DatabaseChange, Grant, Service } from '#model/core/generated.ts';
 import { withoutUndefined } from '#model/core/json.ts';
-import { isUpgradeJobName, marker } from '#model/databases/marker.ts';
+import { holdsGrants, isUpgradeJobName, marker } from '#model/databases/marker.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
@@ -44,18 +44,18 @@ function jobsOfUpgrades({ snapshot }: PlanContext, { service, stack }: DatabaseC
   return jobs.sort((a, b) => b.createRevision - a.createRevision || (a.key < b.key ? -1 : 1)).slice(0, 20);
 }
 
-/** Returns the names of these jobs, and of the change's own: a deployer may have deleted one, or removed its marker. */
+/** Returns the names of these jobs, and of the change's own: a deployer may have deleted or changed one. */
 function jobNamesOf(context: PlanContext, change: DatabaseChange): string[] {
   const { services } = context.snapshot.tables;
   const isOfOtherStack = (name: string): boolean =>
-    services.has(name) && services.get(name)?.record.stack !== change.stack;
+    !holdsGrants(change) && services.has(name) && services.get(name)?.record.stack !== change.stack;
   const own = ['dump', 'load'].map((step) => `${change.service}-${step}-${change.request_id}`);
   const marked = jobsOfUpgrades(context, change).map(({ record }) => record.name);
   return [...new Set([...marked, ...own.filter((name) => !isOfOtherStack(name))])];
 }
 
 /** Returns the writes that delete the jobs of an upgrade with their grants. */
-export function removeJobs(context: PlanContext, change: DatabaseChange): RecordWrite[] {
+function removeJobs(context: PlanContext, change: DatabaseChange): RecordWrite[] {
   const grants = jobNamesOf(context, change).flatMap((name) => context.snapshot.tables.grants.get(name) ?? []);
   return [...jobsOfUpgrades(context, change), ...grants].map(remove);
 }
@@ -64,13 +64,15 @@ export function removeJobs(context: PlanContext, change: DatabaseChange): Record
  * Returns the writes that end an upgrade: they delete its jobs, and leave the server's grant only the terms for its final
  * record. They delete that grant if the server needed it only for its previous volume.
  */
-export function lastWrites(context: PlanContext, server: Service, change: DatabaseChange): RecordWrite[] {
+export function lastWrites(context: PlanContext, server: Service | undefined, change: DatabaseChange): RecordWrite[] {
   const { grants } = context.snapshot.tables;
-  const entry = grants.get(server.name);
+  const entry = grants.get(change.service);
   const writes = removeJobs(context, change);
   if (!entry?.record.upgrade) return writes;
 
-  const { upgrade: _upgrade, ...grant } = exchangedFor(context, entry.record, server) ?? entry.record;
+  const { upgrade: _upgrade, ...grant } = (server && exchangedFor(context, entry.record, server)) ?? entry.record;
+  if (!server) return [...writes, replace(entry, grant)];
+
   const ownNames = [server.name, ...jobNamesOf(context, change)];
   const reservedByOthers = reservedBy(recordsIn(grants).filter(({ service }) => !ownNames.includes(service)));
   const isUnused = isGrantedAsItIs(server, grant) && workloadOfService(server, reservedByOthers).access.length === 0;

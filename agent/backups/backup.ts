@@ -9,11 +9,19 @@ import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
-import { dumpMount, dumpOf, loadOf, maxLoadOutput, partialCode, type Work } from '#plan/backups/dumps.ts';
+import {
+  dumpMount,
+  dumpOf,
+  loadOf,
+  maxLoadOutput,
+  outlastsPause,
+  partialCode,
+  type Work,
+} from '#plan/backups/dumps.ts';
 import { reportOfMissing } from '#plan/backups/missing-databases.ts';
 import { sparingLastDumps } from '#plan/backups/retention.ts';
 import { hookMs } from '#plan/backups/settings.ts';
-import { kindOfImage, runsDatabase } from '#plan/volumes/database-detection.ts';
+import { type DatabaseKind, kindOfImage, runsDatabase } from '#plan/volumes/database-detection.ts';
 import { sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import {
   specBesideApp,
@@ -28,7 +36,9 @@ import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';
 import type { BackupOptions, Snapshot } from '#platform/system/restic.ts';
 import { type Databases, findDatabases, type SqliteFile, sqliteProblems, undumpedMongo } from './databases.ts';
+import { digestOfOtherFiles } from './other-files.ts';
 import type { PausedPart } from './pause.ts';
+import { dumpInPause, DumpSteps } from './paused-dump.ts';
 import type { Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
 import {
@@ -66,6 +76,8 @@ interface Addition {
   shown?: Shown;
   /** Patterns of the files that it replaces. */
   excluded?: string[];
+  /** For a dump that has begun during a pause: returns why the snapshot would not be of that instant, or undefined. */
+  whyNotOfPause?: () => Promise<string | undefined>;
 }
 
 /**
@@ -177,7 +189,7 @@ async function saveContent(at: Attempt): Promise<number> {
     return saveFiles(at, isStopped ? [...orderTags.tags, tags.stopped] : orderTags.tags);
   }
   const { dump, load } = session.app.backup ?? {};
-  if (dump?.length && load) return save(at, [orderTags, await dumpServer(at, [])]);
+  if (dump?.length && load) return saveWithDump(at, [orderTags, await dumpServer(at, [])]);
   if (dump?.length) {
     const found = await databasesOf(at);
     if (found.areInUse || found.sqlite.length > 0)
@@ -190,7 +202,27 @@ async function saveContent(at: Attempt): Promise<number> {
   if (found.doubtful.length > 0) withoutDump(at, sqliteProblems.doubtful(found.doubtful.map(pathInSnapshot)));
   if (found.mongo.length > 0 && kindOfImage(session.app.run) !== 'mongo')
     withoutDump(at, undumpedMongo(found.mongo.map(pathInSnapshot)));
-  return save(at, [orderTags, tracked, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
+  return saveWithDump(at, [
+    orderTags,
+    tracked,
+    await dumpServer(at, found.servers),
+    await copySqlite(at, found.sqlite),
+  ]);
+}
+
+/** Saves as `save` does. The snapshot has the tag `paused` only if that is true before and after restic has read it. */
+async function saveWithDump(at: Attempt, additions: Addition[]): Promise<number> {
+  const { whyNotOfPause } = additions.find((addition) => addition.whyNotOfPause) ?? {};
+  if (!whyNotOfPause) return save(at, additions);
+
+  let problem = await whyNotOfPause();
+  if (problem === undefined) {
+    const bytes = await save(at, [...additions, { tags: [tags.paused] }]);
+    problem = await whyNotOfPause();
+    if (problem === undefined) return bytes;
+  }
+  at.warnings.push(problem);
+  return save(at, additions);
 }
 
 /** Checks whether a part saves its files during the pause. A server without an instance does so too. */
@@ -317,18 +349,13 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
   const isOwnDump = !!app.backup?.dump?.length;
   const only = found.length === 1 ? found[0] : undefined;
   const kind = kindOfImage(app.run) ?? only?.kind;
-  const work = dumpOf(app, kind);
+  const part = capturesFiles(at) ? undefined : at.part;
+  const work = dumpOf(app, kind, part);
   if (!work) return found.length > 0 ? withoutDump(at, `the volumes have ${found.length} databases`) : {};
   if (!isOwnDump && app.run.image === undefined) return withoutDump(at, 'only a container gets a dump of its database');
   const spool = await scratch.create(id, { source: '.dump', service: app.service }, volumes[0]);
   // A default dump asks the server, and needs none of its files.
-  const dump = async (): Promise<string[] | undefined> => {
-    const spec = await specOf(at, work, only?.source);
-    return scratch.with(spool, ({ held }) =>
-      duringPause(at, () => writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held)),
-    );
-  };
-  const dumped = await dump().catch(asPhotonError);
+  const dumped = await runDump(at, { work, kind, part, spool, unneeded: only?.source }).catch(asPhotonError);
   if (dumped instanceof PhotonError) {
     if (isOwnDump || (await hadDump(session))) throw dumped;
     // Files alone do not prove that the app is their server: it may only store them.
@@ -338,9 +365,9 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
     return {};
   }
   const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
-  const dumpTags = [...(isOwnDump ? [tags.ownDump] : []), ...(dumped ?? [])];
+  const dumpTags = [...(isOwnDump ? [tags.ownDump] : []), ...(dumped.tags ?? [])];
   if (!loadOf(app, kind, isOwnDump)) return { shown, tags: dumpTags };
-  if (!kind) return { shown, tags: [...dumpTags, tags.load] };
+  if (!kind) return { ...dumped, shown, tags: [...dumpTags, tags.load] };
   // A new server may have created its files only now. A directory that is not in use is not the one of the dump.
   const { areInUse, servers } = await databasesOf(at);
   const configured = configuredFilesOf(kind, app, (await session.container()).described);
@@ -360,14 +387,64 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
         next: 'Move the others out of the volumes, or set backup.stop: true',
       },
     );
-  return { shown, tags: [...dumpTags, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
+  return {
+    ...dumped,
+    shown,
+    tags: [...dumpTags, tags.load, tags.database(kind)],
+    excluded: files.flatMap(loadedFilesOf),
+  };
 }
 
-/** Runs a dump while the clients of its server are paused, if they will be. Returns its tags, and one that says so. */
-async function duringPause(at: Attempt, dump: () => Promise<string[]>): Promise<string[]> {
-  const captured = capturesFiles(at) ? undefined : await at.part?.capture(dump);
-  if (!captured) return dump();
-  return captured.isWithin ? [...captured.result, tags.paused] : captured.result;
+interface Dump {
+  work: Work;
+  kind: DatabaseKind | undefined;
+  /** The share in the pause at whose instant it dumps. */
+  part: PausedPart | undefined;
+  /** The scratch directory that it writes to. */
+  spool: string;
+  /** A volume that its container does not get. */
+  unneeded: string | undefined;
+}
+
+/** Runs a dump, and returns the tags of its snapshot. If it has begun within a pause, also returns `whyNotOfPause`. */
+async function runDump(at: Attempt, { kind, part, spool, unneeded, work }: Dump): Promise<Addition> {
+  const { scratch, session } = at;
+  const spec = await specOf(at, work, unneeded);
+  const dump = (steps?: DumpSteps): Promise<string[]> =>
+    scratch.with(spool, ({ held }) =>
+      writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held, steps),
+    );
+  if (!part) return { tags: await dump() };
+
+  const haveChanged = await watchOtherFiles(at, kind);
+  const steps = outlastsPause(session.app, kind) ? new DumpSteps() : undefined;
+  const { isWithin, result } = await dumpInPause(part, steps, () => dump(steps));
+  if (!isWithin) return { tags: result };
+
+  const whyNotOfPause = async (): Promise<string | undefined> => {
+    if (steps && !steps.isConfirmed)
+      return 'its dump may be newer than the pause, because the app has altered or locked a table meanwhile';
+    if (await haveChanged())
+      return 'files beside its database have changed since the pause. If they are only logs, exclude their volume from backups';
+    return undefined;
+  };
+  return { tags: result, whyNotOfPause };
+}
+
+/**
+ * Returns a function that checks whether the files beside a server's database have changed since this call. They are in
+ * the snapshot of its dump, and so are saved after the pause.
+ */
+async function watchOtherFiles(at: Attempt, kind: DatabaseKind | undefined): Promise<() => Promise<boolean>> {
+  const { copies, run, session } = at;
+  const volumes = await directoriesAmong(run.order.volumes);
+  // The only volume of an unknown server has its database.
+  if (!kind && volumes.length <= 1) return async () => false;
+
+  const configured = kind && configuredFilesOf(kind, session.app, (await session.container()).described);
+  const digest = (): Promise<string> => digestOfOtherFiles(copies, volumes, configured, run.signal);
+  const before = await digest();
+  return async () => (await digest()) !== before;
 }
 
 /** Checks whether an app only uses the tools of a database's image: neither its command nor its files show a server. */
@@ -390,6 +467,7 @@ function writeDump(
   spec: UnitSpec,
   work: Work,
   directory: string,
+  steps: DumpSteps | undefined,
 ): Promise<string[]> {
   const what = 'the dump';
   return whileSpaceLasts({ clock, directories: [directory], what }, async (full) => {
@@ -403,7 +481,8 @@ function writeDump(
         (hashOfMissing ??= createHash('sha256')).update(names);
         if (printed.length < maxLoadOutput) printed += names;
       };
-      const partialWarning = await session.runOnce(what, spec, { signal, output, tolerated: partialCode });
+      const streams = steps?.streamsFor(output) ?? { output };
+      const partialWarning = await session.runOnce(what, spec, { ...streams, signal, tolerated: partialCode });
       if (partialWarning === undefined) return [];
       warnings.push(partialWarning);
       // A list that was cut has more names than a report takes.
@@ -500,7 +579,7 @@ async function finish(at: Attempt): Promise<Progress> {
   const { volumes } = at.run.order;
   const earlier = all.filter((snapshot) => snapshot !== own && isFinished(snapshot));
   const forget = sparingLastDumps(at.run.order.forget ?? [], [own, ...earlier].map(toSaved));
-  // An earlier snapshot of this order is from a pause that has ended too early.
+  // An earlier snapshot of this order has turned out not to be of the pause.
   const isFailed = (snapshot: Snapshot): boolean =>
     !isFinished(snapshot) || [orderTag(at.run), tags.paused].every((tag) => snapshot.tags.includes(tag));
   const obsolete = (at.session.isAppendOnly ? [] : all)

@@ -34,7 +34,7 @@ type FileRole = 'broken' | 'doubtful' | 'mongo' | 'sqlite';
 const mongoFile = 'WiredTiger';
 
 /** Each level keeps a directory open. */
-const maxLevels = 64;
+export const maxLevels = 64;
 /** Of the paths of all databases together: room for more than 100,000. */
 const maxPathCharacters = 16 * 1024 * 1024;
 /** From https://sqlite.org/fileformat.html. */

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import type { OrderRun } from '#agent/volumes/orders/handler.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import type { UnitGroup } from '#platform/ports.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Pauses } from './pause.ts';
+import { dumpInPause, DumpSteps } from './paused-dump.ts';
 
 const never = new AbortController().signal;
 const runOf = (order: VolumeOrder): OrderRun => ({ order, signal: never, report: () => undefined });
@@ -82,6 +84,23 @@ class Bed {
     return captured?.isWithin === true;
   }
 
+  /** Does what the order of a server does whose dump needs 2 s to start, 1 s for its point in time, and a minute. */
+  async dump(): Promise<boolean> {
+    using part = this.join('db') ?? assert.fail('no part');
+    await part.afterFirstPass();
+    const steps = new DumpSteps();
+    const { input, output } = steps.streamsFor(async (bytes) => assert.fail(bytes.toString()));
+    const { isWithin } = await dumpInPause(part, steps, async () => {
+      for (const [event, ms] of Object.entries({ ready: 2000, fixed: 1000, dumped: 60_000 })) {
+        await this.clock.sleep(ms);
+        this.log.push(event);
+        await output(Buffer.of(0));
+        if (event === 'ready') await once(input, 'data');
+      }
+    });
+    return isWithin && steps.isConfirmed;
+  }
+
   /** Starts both parts, and takes them to the point at which they wait for the freeze. */
   async prepare(workOfDb?: () => Promise<unknown>): Promise<{ parts: Promise<boolean[]> }> {
     const parts = Promise.all([this.backUp('web'), this.backUp('db', workOfDb).catch(() => false)]);
@@ -127,6 +146,28 @@ test('a pause ends at its limit, even without an order, and no part then counts 
   assert.equal(await bed.after(26_000, bed.step('capture')), 'the pause has reached its limit of 25 s');
   assert.equal(bed.isFrozen, false);
   assert.deepEqual(await bed.after(20_000, parts), [false, false]);
+});
+
+test('a dump starts before the pause, which lasts only until the dump has its point in time', async () => {
+  const bed = new Bed();
+  const parts = Promise.all([bed.backUp('web', async () => undefined), bed.dump()]);
+  await bed.step('copy');
+  await bed.after(10_000, bed.step('prepare'));
+
+  assert.equal(await bed.after(2000, bed.step('final')), 1000);
+  assert.deepEqual(await bed.after(60_000, parts), [true, true]);
+  assert.deepEqual(bed.log, ['ready', 'arm 30000', 'freeze', 'save', 'fixed', 'thaw', 'disarm', 'dumped']);
+});
+
+test('a dump that waits for a pause which does not take place runs without it', async () => {
+  const bed = new Bed();
+  const parts = Promise.all([bed.backUp('web'), bed.dump()]);
+  await bed.step('copy');
+  await bed.after(10_000, bed.step('prepare'));
+
+  await bed.step('resume');
+  assert.deepEqual(await bed.after(70_000, parts), [false, false]);
+  assert.deepEqual(bed.log, ['ready', 'fixed', 'dumped']);
 });
 
 test('a pause does not count if a container has resumed or started during it', async () => {

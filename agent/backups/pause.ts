@@ -17,7 +17,7 @@ export interface PauseParts {
 
 type Terms = NonNullable<VolumeOrder['pause']>;
 
-/** What each part does, in this order: a first pass, its hook `before`, and the last pass or the dump. */
+/** What each part does, in this order: a first pass, its hook `before`, and the last pass or the start of the dump. */
 const stages = ['copy', 'prepare', 'capture'] as const;
 type Stage = (typeof stages)[number];
 
@@ -146,12 +146,15 @@ class Pause {
 export class PausedPart implements Disposable {
   /** What it saves during the pause. */
   readonly saves: Terms['parts'][number]['saves'];
+  /** The stack's databases, if it is a server of another stack. */
+  readonly databases: readonly string[] | undefined;
   readonly #pause: Pause;
   readonly #name: string;
   readonly #signal: AbortSignal;
 
   constructor(pause: Pause, part: Terms['parts'][number], signal: AbortSignal) {
     this.saves = part.saves;
+    this.databases = part.databases;
     this.#pause = pause;
     this.#name = nameOf(part);
     this.#signal = signal;

@@ -1,7 +1,8 @@
 // The default dumps and loads, with real servers in containers. The server's own dump must be the same before and
 // after. Needs root.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
@@ -9,6 +10,7 @@ import { Wait } from 'testcontainers';
 import type { Output } from '#testing/cluster.ts';
 import { databaseImages, databaseImport } from '#testing/database-images.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#testing/dockerd.ts';
+import { gate } from '#testing/dump-gate.ts';
 import { waitFor } from '#testing/scratch.ts';
 import { containerOn } from '#testing/test-containers.ts';
 import {
@@ -24,6 +26,7 @@ import {
 } from '#plan/backups/dumps.ts';
 import { loginsFile, parseImage } from '#plan/databases/engines.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
+import { DumpSteps } from './paused-dump.ts';
 
 let engine: DockerEngineHandle;
 let count = 0;
@@ -52,7 +55,9 @@ async function docker(args: string[], input?: string | Readable): Promise<string
 before(async () => {
   engine = await startPrivateDocker();
   await Promise.all(
-    (['postgres', 'mariadb', 'mysql'] as const).map(databaseImport).map(({ args, input }) => docker(args, input)),
+    (['postgres', 'mariadb', 'mysql', 'redis'] as const)
+      .map(databaseImport)
+      .map(({ args, input }) => docker(args, input)),
   );
 });
 after(() => engine?.stop());
@@ -964,4 +969,175 @@ test("an app of MariaDB stalls no other's dump or load with a new table or a vie
   assert.equal(code, partialCode, stderr);
   assert.match(stderr, /the database loaded is without some of its views: .*timed out/);
   assert.equal(await restored.sql('SELECT * FROM wiki.t, loaded.t; SHOW TABLES IN reading'), '7\t7\nt\nv\n');
+});
+
+/** Starts a dump for a pause in the server's container, and waits until it is ready. `ended` has its result. */
+async function readyForPause({ image, kind }: Kind, server: Server, databases?: string[]) {
+  const work = dumpOf(orderAppOf({ service: 'db', run: { image } }), kind, { databases });
+  assert.ok(work && 'script' in work);
+  await server.inside(`rm -rf ${dumpMount.directory}; mkdir ${dumpMount.directory}`);
+  const command = ['exec', '--interactive', server.container.getId(), 'sh', '-ec', work.script];
+  const child = spawn('docker', ['--host', `unix://${engine.socketPath}`, ...command]);
+
+  const steps = new DumpSteps();
+  let printed = '';
+  const print = async (bytes: Buffer): Promise<void> => void (printed += bytes.toString());
+  const { input, output } = steps.streamsFor(print);
+  input.pipe(child.stdin);
+  child.stdout.on('data', (bytes: Buffer) => void output(bytes));
+  child.stderr.on('data', (bytes: Buffer) => void print(bytes));
+  const ended = once(child, 'close').then(() => ({ code: child.exitCode, printed, isConfirmed: steps.isConfirmed }));
+
+  const reach = async (step: Promise<void>): Promise<void> =>
+    assert.equal(await Promise.race([step, ended]), undefined, printed);
+  await reach(steps.ready);
+  const pause = (): Promise<void> => {
+    steps.begin();
+    return reach(steps.fixed);
+  };
+  return { pause, ended };
+}
+
+const ofOneInstant = { code: 0, printed: '', isConfirmed: true };
+
+test("PostgreSQL needs a pause neither for the rows of the stack's databases nor for others, and a later TRUNCATE waits", async () => {
+  const server = await startServer(postgres);
+  const own = ['shop', 'stock'];
+  const inEach = (names: string[], sql: string) =>
+    server.sql(names.map((name) => `\\connect ${name}\n${sql};\n`).join(''));
+  await server.sql(
+    'CREATE USER app; CREATE DATABASE wiki; CREATE DATABASE shop OWNER app; CREATE DATABASE stock OWNER app',
+  );
+  await inEach(['wiki', ...own], `${gate.create}; CREATE TABLE notes (note text)`);
+  await hold(server, 'psql -U postgres wiki', 'BEGIN; LOCK notes');
+  for (const name of own) await hold(server, `psql -U postgres ${name}`, gate.close.replaceAll('$', '\\$'));
+
+  const { ended, pause } = await readyForPause(postgres, server, own);
+  await inEach(own, "INSERT INTO notes VALUES ('before')");
+  await pause();
+  await inEach(own, "INSERT INTO notes VALUES ('after')");
+  const truncated = inEach(['stock'], 'TRUNCATE notes');
+  await waitFor('TRUNCATE to wait', () =>
+    server.sql("SELECT 1 FROM pg_stat_activity WHERE query ~ '^TRUNCATE' AND wait_event_type = 'Lock'"),
+  );
+  await server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query ~ '^SELECT .held'");
+
+  assert.deepEqual(await ended, ofOneInstant);
+  await truncated;
+  for (const name of own) {
+    const archive = `$(awk '$2 == "${name}" { print $1 }' databases).dump`;
+    const rows = await server.inside(
+      `cd ${dumpMount.directory}; pg_restore --data-only --table=notes --file=- ${archive}`,
+    );
+    assert.match(rows, /FROM stdin;\nbefore\n\\\.\n/);
+  }
+});
+
+test('a pause lasts for the dump of a database of PostgreSQL if the server has no connections for the next one', async () => {
+  const server = await startServer(postgres);
+  await server.sql(`CREATE USER app; ALTER SYSTEM SET max_connections = 9; ALTER SYSTEM SET superuser_reserved_connections = 4;
+    CREATE DATABASE shop; CREATE DATABASE stock;\n\\connect shop\n${gate.create}`);
+  await server.container.restart();
+  for (let free = 5; free > 1; free--) await hold(server, 'psql -U app postgres', 'BEGIN');
+  await hold(server, 'psql -U postgres shop', gate.close.replaceAll('$', '\\$'));
+
+  const { ended, pause } = await readyForPause(postgres, server, ['shop', 'stock']);
+  const paused = pause();
+  await waitFor('the dump to wait', () => server.sql('SELECT 1 FROM pg_locks WHERE NOT granted'));
+  await server.sql(
+    "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'shop' AND query ~ '^SELECT .held'",
+  );
+  await paused;
+  assert.deepEqual(await ended, ofOneInstant);
+});
+
+/**
+ * Creates the databases `shop` and `wiki` of two apps. The dump of `shop` stops in its first table, before `notes`, until
+ * the file /tmp/open exists. That of `wiki` does not even begin before.
+ */
+async function startSlowMysql(kind: Kind, dumper: string): Promise<Server> {
+  const server = await startServer(kind);
+  const digits = '(SELECT 1 UNION SELECT 2 UNION SELECT 3 UNION SELECT 4 UNION SELECT 5 UNION SELECT 6)';
+  await server.sql(`${appsOf('shop', 'wiki')} CREATE TABLE shop.notes (note text); CREATE TABLE shop.old_notes (note text);
+    CREATE TABLE shop.large (t longtext); INSERT INTO shop.large SELECT repeat('x', 200000) FROM ${digits} a, ${digits} b`);
+  await server.inside(
+    `cat >/usr/local/bin/${dumper}; chmod +x /usr/local/bin/${dumper}`,
+    `#!/bin/bash
+    set -o pipefail
+    await_open() { until [ -e /tmp/open ]; do sleep 0.1; done; }
+    case $* in *--databases*wiki) await_open; esac
+    case $* in *--databases*shop) ;; *) exec /usr/bin/${dumper} "$@"; esac
+    /usr/bin/${dumper} "$@" | { dd bs=4096 count=600 2>/dev/null; await_open; cat; }`,
+  );
+  return server;
+}
+
+for (const [name, kind, dumper] of [
+  ['MariaDB', mariadb, 'mariadb-dump'],
+  ['MySQL', mysql, 'mysqldump'],
+] as const)
+  test(`${name} needs a pause only until the stack's transaction has begun, and notices tables that change afterwards`, async () => {
+    const server = await startSlowMysql(kind, dumper);
+    const dumpWith = async (afterPause: string, databases = ['shop']) => {
+      await server.inside('rm -f /tmp/open');
+      const { ended, pause } = await readyForPause(kind, server, databases);
+      await server.sql("DELETE FROM shop.notes; INSERT INTO shop.notes VALUES ('before')");
+      await pause();
+      await server.sql(afterPause);
+      await server.inside(': >/tmp/open');
+      return ended;
+    };
+
+    assert.deepEqual(await dumpWith("INSERT INTO shop.notes VALUES ('after')"), ofOneInstant);
+    const files = await server.inside(
+      `cd ${dumpMount.directory}; cat databases; grep -ahE "'(before|after)'" 1.tables.sql`,
+    );
+    assert.match(files, /^shop\nwiki\n[^\n]*\('before'\);\n$/);
+
+    const swap = 'RENAME TABLE notes TO t2, old_notes TO notes, t2 TO old_notes';
+    for (const change of [swap, 'TRUNCATE notes', 'ALTER TABLE notes ADD n int']) {
+      const { code, isConfirmed } = await dumpWith(`USE shop; ${change}`);
+      assert.ok(code !== 0 || !isConfirmed, change);
+    }
+  });
+
+test('a dump of MariaDB that starts again with locks is complete, but not of the instant of the pause', async () => {
+  const server = await startSlowMysql(mariadb, 'mariadb-dump');
+  await server.sql('ALTER TABLE shop.notes ENGINE = MyISAM');
+  const { ended, pause } = await readyForPause(mariadb, server, ['shop']);
+  await pause();
+
+  const written = server.sql("LOCK TABLES shop.notes WRITE; INSERT INTO shop.notes VALUES ('after')");
+  await waitFor('the app to wait', async () => (await server.sql('SHOW PROCESSLIST')).includes('Waiting for table'));
+  await server.inside(': >/tmp/open');
+  await written;
+  assert.deepEqual(await ended, { ...ofOneInstant, isConfirmed: false });
+});
+
+test('Redis needs a pause only until it has begun to send its keys', async () => {
+  const redis: Kind = {
+    kind: 'redis',
+    image: databaseImages.redis,
+    command: 'redis-server',
+    directory: '/data',
+    env: {},
+    ready: 'redis-cli ping',
+    client: 'redis-cli',
+    whole: 'redis-cli keys \\*',
+  };
+  const server = await startServer(redis);
+  await server.sql(`CONFIG SET rdbcompression no rdb-key-save-delay 10000
+    EVAL "for n = 1, 300 do redis.call('SET', n, string.rep('x', 10000)) end" 0`);
+
+  const { ended, pause } = await readyForPause(redis, server);
+  await server.sql('SET note:before 1');
+  await pause();
+  await server.sql('SET note:after 1');
+
+  const { code, isConfirmed, printed } = await ended;
+  assert.deepEqual([code, isConfirmed], [0, true], printed);
+  assert.equal(
+    await server.inside(`strings ${dumpMount.directory}/dump | grep -oE 'note:(before|after)'`),
+    'note:before\n',
+  );
 });

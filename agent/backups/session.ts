@@ -70,7 +70,7 @@ export const tags = {
   unfinished: unfinishedTag,
   /** No app wrote meanwhile. */
   stopped: 'stopped',
-  /** Its files or its dump are from within the pause of its stack. */
+  /** Its files are from within the pause of its stack, and so are the stack's databases in its dump. */
   paused: 'paused',
   /** It has a copy of each database of SQLite, and no live files of a database server. */
   sqlite: 'sqlite',

@@ -1,23 +1,41 @@
-// A backup of one instant of a stack whose files and database are on different machines.
+// A backup of one instant of a stack whose files and database are on different machines, and that has another database
+// on a shared server.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
-import { type DatabaseCommands, databaseCommands, postgres, wait } from '#e2e/machines/databases.ts';
+import {
+  appOf,
+  containerOf,
+  type DatabaseCommands,
+  databaseCommands,
+  postgres,
+  psql,
+  small,
+  wait,
+} from '#e2e/machines/databases.ts';
 import { addDatabaseImages } from '#e2e/machines/images.ts';
+import { quote } from '#install/ssh/shell.ts';
+import { gate } from '#testing/dump-gate.ts';
 import { waitFor } from '#testing/scratch.ts';
 
 let cluster: InstalledCluster;
 let on: DatabaseCommands;
 
+const ownUrl = 'postgres://postgres:sesame@db/postgres';
+
 /**
- * Adds a row and then notes its number in a file, without a break. So at any instant, the database is at most one row
- * ahead. Each start first notes both numbers.
+ * Adds a row to each database and then notes its number in a file, without a break. So at any instant, a database is at
+ * most one row ahead. Each start first notes the three numbers.
  */
 const writer = `
-  sql() { psql postgres://postgres:sesame@db/postgres -Atqc "$1"; }
-  until sql 'CREATE TABLE IF NOT EXISTS rows (id serial)'; do sleep 1; done
-  echo "$(sql 'SELECT max(id) FROM rows') $(cat /files/last)" >/tmp/found
-  while :; do sql 'INSERT INTO rows DEFAULT VALUES RETURNING id' >/files/next && mv /files/next /files/last; done`;
+  both() { psql "$URL" -Atqc "$1" && psql ${ownUrl} -Atqc "$1"; }
+  until both 'CREATE TABLE IF NOT EXISTS rows (id int)'; do sleep 1; done
+  last=$(cat /files/last)
+  echo $last $(both 'SELECT max(id) FROM rows') >/tmp/found
+  while :; do
+    next=$((last + 1))
+    both "INSERT INTO rows VALUES ($next)" && echo $next >/files/next && mv /files/next /files/last && last=$next
+  done`;
 
 const placedOn = (node: string) => ({ placement: { constraints: [`node.hostname==${node}`] } });
 
@@ -25,6 +43,9 @@ before(async () => {
   cluster = await installCluster({ name: 'one-instant', machines: [{}, {}] });
   on = databaseCommands(cluster);
   await addDatabaseImages(cluster.machines, ['postgres']);
+  await on.ctl('db', 'create', postgres(15), 'main', ...small);
+  const placement = { constraints: [`node.id==${cluster.first.name}`] };
+  await cluster.admin.apply([{ ...appOf('blog', postgres(15), 'main'), placement }], wait);
   const services = {
     web: {
       image: postgres(15),
@@ -32,17 +53,20 @@ before(async () => {
       entrypoint: ['sh', '-c', writer.replaceAll('$', () => '$$')],
       volumes: ['files:/files'],
       deploy: placedOn(cluster.first.name),
-      'x-photoncloud': { backup: { dump: [] } },
+      'x-photoncloud': { databases: [{ server: 'main', env: 'URL' }], backup: { dump: [] } },
     },
     db: {
       image: postgres(15),
       environment: { POSTGRES_PASSWORD: 'sesame' },
-      volumes: ['data:/var/lib/postgresql/data'],
+      volumes: ['data:/var/lib/postgresql/data', 'extra:/extra'],
       healthcheck: { test: 'pg_isready -h 127.0.0.1', interval: '2s', start_period: '120s' },
       deploy: placedOn(cluster.machine(2).name),
     },
   };
-  await cluster.first.write('/srv/shop/compose.yaml', JSON.stringify({ services, volumes: { files: {}, data: {} } }));
+  await cluster.first.write(
+    '/srv/shop/compose.yaml',
+    JSON.stringify({ services, volumes: { files: {}, data: {}, extra: {} } }),
+  );
   await on.ctl('stack', 'deploy', 'shop', '-f', '/srv/shop/compose.yaml', wait);
   await waitFor('the first row', () => on.inApp('shop-web', 'cat /files/last'));
 
@@ -52,15 +76,65 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-test('the restored files of one machine match the restored database of the other', async (t) => {
-  const output = await on.ctl('backup', 'run', 'shop', '--pause');
-  t.diagnostic(output);
+const lastRow = async (): Promise<number> => Number(await on.inApp('shop-web', 'cat /files/last'));
+
+/** Restores the backup of one instant that a command has reported, checks that its parts match, and returns its last row. */
+async function restoreInstant(output: string): Promise<number> {
   const [, id = ''] = /saved (\w{8}) .*; it is from one instant/.exec(output) ?? assert.fail(output);
-  assert.match(await on.ctl('backup', 'list', 'shop'), new RegExp(`^${id} .* complete +2/2 +yes `, 'm'));
+  assert.match(await on.ctl('backup', 'list', 'shop'), new RegExp(`^${id} .* complete +3/3 +yes `, 'm'));
 
   await on.ctl('backup', 'restore', 'shop', id, '--yes');
   const found = await waitFor('the restored app', () => on.inApp('shop-web', 'cat /tmp/found'));
-  assert.match(found, /^\d+ \d+$/);
-  const [inDatabase = 0, inFile = 0] = found.split(' ').map(Number);
-  assert.ok([0, 1].includes(inDatabase - inFile), found);
+  assert.match(found, /^\d+ \d+ \d+$/);
+  const [inFile = 0, ...inDatabases] = found.split(' ').map(Number);
+  for (const inDatabase of inDatabases) assert.ok([0, 1].includes(inDatabase - inFile), found);
+  return inFile;
+}
+
+/** Keeps a transaction open in an app's database until the returned function is called. */
+async function holdIn(service: string, statements: string, url = '$URL'): Promise<() => Promise<unknown>> {
+  const input = `echo ${quote(`${statements}; SELECT 'held';`)}; while [ -e /tmp/hold ]; do sleep 0.2; done`;
+  await on.inApp(service, `: >/tmp/hold; ({ ${input}; } | psql "${url}" -v ON_ERROR_STOP=1 -Atq) >/tmp/hold 2>&1 &`);
+  await waitFor('the transaction', () => on.inApp(service, 'grep -x held /tmp/hold'));
+  return () => on.inApp(service, 'rm /tmp/hold');
+}
+
+/** Runs a backup whose dump of the stack's own server ends only after `meanwhile`, and after the app has written again. */
+async function backUpSlowly(meanwhile: () => Promise<unknown>): Promise<{ output: string; rowAtDump: number }> {
+  await on.inApp('shop-web', psql(`DROP TABLE IF EXISTS gate; ${gate.create}`, ownUrl));
+  const openGate = await holdIn('shop-web', gate.close, ownUrl);
+  const interfere = async (): Promise<number> => {
+    await waitFor('the dump', () => on.inApp('shop-web', psql('SELECT 1 FROM pg_locks WHERE NOT granted', ownUrl)));
+    const rowAtDump = await lastRow();
+    await waitFor('rows after the pause', async () => (await lastRow()) > rowAtDump + 20);
+    await meanwhile();
+    await openGate();
+    return rowAtDump;
+  };
+
+  const [output, rowAtDump] = await Promise.all([on.ctl('backup', 'run', 'shop', '--pause'), interfere()]);
+  return { output, rowAtDump };
+}
+
+test('the restored files of one machine match the restored databases', async (t) => {
+  const output = await on.ctl('backup', 'run', 'shop', '--pause');
+  t.diagnostic(output);
+  await restoreInstant(output);
+});
+
+test("the pause ends before the stack's dump and that of another app, and the backup has no later row", async (t) => {
+  await on.inApp('blog', psql('CREATE TABLE posts ()'));
+  const unlockBlog = await holdIn('blog', 'BEGIN; LOCK posts');
+
+  const { output, rowAtDump } = await backUpSlowly(unlockBlog);
+  t.diagnostic(output);
+  assert.ok((await restoreInstant(output)) <= rowAtDump);
+});
+
+test('if a file in another volume of a server changes after the pause, the backup is not of one instant', async (t) => {
+  const { output } = await backUpSlowly(() =>
+    cluster.machine(2).must(`docker exec ${containerOf('shop-db')} touch /extra/late`),
+  );
+  t.diagnostic(output);
+  assert.match(output, /not from one instant: shop-db\/0 .*files beside its database have changed/);
 });

@@ -8340,6 +8340,15 @@ export interface VolumeOrder {
        * What it saves during the pause. A server that is dumped keeps running.
        */
       saves: 'files' | 'dump';
+      /**
+       * For a server of another stack: the databases of the paused stack. The others are dumped after the pause.
+       *
+       * @minItems 1
+       * @maxItems 1000
+       *
+       * Items: Its name in the server.
+       */
+      databases?: string[];
     }[];
     /**
      * The ids of the instances to freeze.

@@ -92,6 +92,8 @@ function inputOf(kind: DatabaseKind, run: Run, dump: string, { isScratch, truste
     bytes_per_second: loadLimit.bytesPerS,
     is_beside_app: false,
     primary: undefined,
+    has_pause: false,
+    paused_databases: undefined,
     starts_server: false,
   };
 }
@@ -175,17 +177,38 @@ export function replacementOf(
 /** A command as a user wrote it, or a script of this module. */
 export type Work = { command: string[] } | { script: string };
 
+/** The pause of a stack, during which a dump begins. */
+export interface DumpPause {
+  /** The stack's databases. Absent if all are. */
+  databases?: readonly string[] | undefined;
+}
+
+/** Checks whether the dump of an app has the steps of `scripts/pause.sh`, and so needs a pause only while it begins. */
+export function outlastsPause({ backup }: OrderApp, kind: DatabaseKind | undefined): boolean {
+  return !backup?.dump?.length && kind !== undefined && kindScripts[kind].outlastsPause;
+}
+
 /**
  * Returns the command or script that dumps an app's database: the user's `backup.dump`, or else the built-in script for
  * `kind`. Returns undefined if there is neither. A replicated PostgreSQL is dumped from its primary.
  */
-export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | undefined): Work | undefined {
+export function dumpOf(
+  { backup, run, service }: OrderApp,
+  kind: DatabaseKind | undefined,
+  pause?: DumpPause,
+): Work | undefined {
   if (backup?.dump?.length) return { command: backup.dump };
   if (!kind) return undefined;
 
   // A standby cancels a long dump, and lacks the rows of unlogged tables.
   const primary = kind === 'postgres' && replicatedVolumeOf(run) ? `${service}.mesh` : undefined;
-  const input = { ...inputOf(kind, run, dumpMount.directory), is_beside_app: true, primary };
+  const input = {
+    ...inputOf(kind, run, dumpMount.directory),
+    is_beside_app: true,
+    primary,
+    has_pause: pause !== undefined,
+    paused_databases: pause?.databases?.join('\n'),
+  };
   return { script: withVariables(kindScripts[kind].dump, input) };
 }
 

@@ -4,8 +4,10 @@ import type { Service, StackBackup, VolumeOrder } from '#model/core/generated.ts
 import { timestamp } from '#model/core/time.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { databaseJobOf } from '#plan/databases/records.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { holdOn, holdsOf } from '#plan/volumes/holds.ts';
+import { serverNamed } from './testing/stack-cluster.ts';
 
 const on = (node: string): Partial<Service> => ({ stack: 'shop', placement: { constraints: [`zone==${node}`] } });
 const web = { image: 'app:1', volumes: [{ source: 'shop_files', target: '/data' }] };
@@ -73,12 +75,12 @@ class Cluster extends ModelCluster {
   }
 
   /** The parts end, with these services within the pause. */
-  save(inPause = ['shop-web', 'shop-db']): this {
+  save(inPause = ['shop-web', 'shop-db'], more: Partial<OrderStatus> = {}): this {
     for (const order of this.orders('backup')) {
       const id = String(++this.#saved).padStart(8, '0');
       const snapshot = { id, at: timestamp(this.nowMs), content: 'dump', run: 'shop/0000000a' } as const;
       const isInPause = inPause.includes(order.app?.service ?? '');
-      this.#report(order, { state: 'done', snapshot: { ...snapshot, ...(isInPause && { in_pause: true }) } });
+      this.#report(order, { state: 'done', snapshot: { ...snapshot, ...(isInPause && { in_pause: true }) }, ...more });
     }
     this.settle();
     return this;
@@ -243,6 +245,37 @@ test('a part that was saved again after the pause, or a new writer, prevents one
   scaled.put('service', serviceOf('shop-late', { run: { image: 'app:1' }, ...on('n2') }));
   scaled.settle();
   assert.equal(scaled.step().step().save().outcome(), 'an instance of shop-late has started during the pause');
+});
+
+test('if a part is not from the pause, the backup names the cause that its agent has reported', () => {
+  const cluster = new Cluster().request().step().step().step().step();
+  assert.equal(
+    cluster.save(['shop-web'], { problem: 'files have changed' }).outcome(),
+    'shop-db/0 was not saved during the pause; files have changed',
+  );
+});
+
+test("a pause waits for all databases of the stack's server, and for only its own on the server of another", () => {
+  for (const [name, stack, expected] of [
+    ['shop-main', 'shop', undefined],
+    ['main', undefined, ['app_shop_web']],
+  ] as const) {
+    const cluster = new Cluster();
+    const server = serverNamed(name, stack);
+    cluster.put('service', server.service);
+    cluster.put('service', databaseJobOf(server, { server: name, stack: 'shop', name: 'web' }));
+    cluster.put('service', serviceOf('shop-web', { run: web, ...on('n1'), databases: [{ server: name, env: 'URL' }] }));
+    cluster.settle();
+
+    const parts = cluster
+      .request()
+      .orders('pause')
+      .flatMap(({ pause }) => pause?.parts ?? []);
+    assert.deepEqual(
+      parts.filter(({ service }) => service === name).map(({ databases }) => databases),
+      [expected],
+    );
+  }
 });
 
 test('a silent agent ends neither the pause of the others nor the backup', () => {

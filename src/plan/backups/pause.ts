@@ -1,13 +1,15 @@
 // Plans the pause that gives all parts of a stack's backup one instant (ADR 68). Pure.
 // Guarantees: no database server that is dumped or replicated is ever paused. No part saves before all nodes have frozen
-// their containers, and no node thaws before all parts have saved, unless the pause fails. A backup is `is_instant` only
-// if each node reports an unbroken pause, and each snapshot is from within it. A failed pause fails no backup.
+// their containers, and no node thaws before each part has its point in time, unless the pause fails. A backup is
+// `is_instant` only if each node reports an unbroken pause, and each snapshot is from within it. A failed pause fails no
+// backup.
 import { pauseOwnerOf } from '#model/backups/backups.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, Service, StackBackup, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { marker } from '#model/databases/marker.ts';
+import { sqlNameOf } from '#model/databases/requests.ts';
 import { trafficSettingsOf } from '#model/network/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { dataVolumes, replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -23,9 +25,10 @@ import { slotName } from '#plan/volumes/move-record.ts';
 import { deploymentPatienceMs, obstacleOfPart, requestPatienceMs } from './schedule.ts';
 import { backupSettingsOf } from './settings.ts';
 import { dataOf } from './slot-data.ts';
-import { runOf, servicesOf, stateOfPart, wholeBackupOf } from './stack-backups.ts';
+import { type Part, runOf, servicesOf, stateOfPart, type WholeBackup, wholeBackupOf } from './stack-backups.ts';
 
 type Step = NonNullable<VolumeOrder['step']>;
+type PausedPart = NonNullable<VolumeOrder['pause']>['parts'][number];
 
 /** Well below the minute for which the sidecar waits for a response by default. */
 const maxPauseS = 25;
@@ -119,6 +122,13 @@ function creationOf(context: PlanContext, order: VolumeOrder): RecordWrite {
   return { key: context.key('volume-order', order.node_id, order.order_id), record: order, expect: 0 };
 }
 
+/** Returns what a part saves during the pause. Of a server of another stack, a restore takes only this one's databases. */
+function pausedPartOf(tables: ClusterTables, stack: string, service: Service, { databases, slot }: Part): PausedPart {
+  const part = { service: service.name, slot, saves: isDumped(tables, service) ? 'dump' : 'files' } as const;
+  if (!databases || service.stack === stack) return part;
+  return { ...part, databases: databases.map((name) => sqlNameOf({ stack, name })) };
+}
+
 /**
  * Returns the record with which a stack's backup starts, and the orders of its pause if it gets one. Both belong in one
  * transaction, because an agent that finds no such order saves its part at once.
@@ -132,11 +142,11 @@ export function withPause(context: PlanContext, started: StackBackup): { record:
   const problem = whyNoPause(context, started);
   if (problem !== undefined) return { record: { ...started, why_apart: problem }, writes: [] };
 
-  const placed = started.parts.flatMap(({ service: name, slot }) => {
-    const node = tables.volumes.get(name)?.get(String(slot))?.record.node_id;
-    const service = tables.services.get(name)?.record;
+  const placed = started.parts.flatMap((part) => {
+    const node = tables.volumes.get(part.service)?.get(String(part.slot))?.record.node_id;
+    const service = tables.services.get(part.service)?.record;
     if (node === undefined || !service) return [];
-    return { node, part: { service: name, slot, saves: isDumped(tables, service) ? 'dump' : 'files' } as const };
+    return { node, part: pausedPartOf(tables, started.stack, service, part) };
   });
   const orders = [...Map.groupBy(placed, ({ node }) => node)].map(([node, list]) =>
     newOrder(started, node, { parts: list.map(({ part }) => part), limit_s: maxPauseS }),
@@ -278,7 +288,7 @@ function conclude({ context, entry, orders }: Pausing): void {
   if (pauseProblem === undefined && isSaving) return;
 
   const outside = wholeBackupOf(tables, record).parts.find(({ snapshot }) => !snapshot?.in_pause);
-  const problem = pauseProblem ?? (outside && `${slotName(outside)} was not saved during the pause`);
+  const problem = pauseProblem ?? (outside && whyOutside(tables, outside));
   const durations = orders.flatMap(({ record: order }) => order.status?.paused_ms ?? []);
   const concluded: StackBackup = {
     ...record,
@@ -289,6 +299,14 @@ function conclude({ context, entry, orders }: Pausing): void {
     replace(entry, concluded),
     ...orders.map(remove),
   ]);
+}
+
+/** Returns why a part is not from the pause. An agent gives the cause as a warning of the part's backup. */
+function whyOutside({ backups }: ClusterTables, part: WholeBackup['parts'][number]): string {
+  const outside = `${slotName(part)} was not saved during the pause`;
+  const { run, warning } = backups.get(part.service)?.get(String(part.slot))?.record.backup ?? {};
+  if (warning === undefined || !part.snapshot || part.snapshot.run !== run) return outside;
+  return `${outside}; ${warning}`.slice(0, 1000);
 }
 
 /** Deletes the orders of pauses whose run has ended or was deleted. Their agents then thaw what is still frozen. */

@@ -8,6 +8,8 @@ interface KindScripts {
   portOptions: RegExp;
   /** If it saves less than all, it prints each database that it lacks. */
   dump: string;
+  /** Whether the dump has the steps of `pause.sh`. Otherwise a pause lasts until it has ended. */
+  outlastsPause: boolean;
   /** Starts a server on empty volumes, and defines `end_load`. */
   server: string;
   /** Runs `server`, and loads the dump. */
@@ -23,6 +25,7 @@ export const kindScripts: Record<DatabaseKind, KindScripts> = {
     defaultPort: 5432,
     portOptions: /-p|(?:--)?port/,
     dump: embed(import.meta, './postgres/dump.sh'),
+    outlastsPause: true,
     server: embed(import.meta, './postgres/server.sh'),
     load: embed(import.meta, './postgres/load.sh'),
     replace: embed(import.meta, './postgres/replace.sh'),
@@ -32,6 +35,7 @@ export const kindScripts: Record<DatabaseKind, KindScripts> = {
     defaultPort: 3306,
     portOptions: /-P|--port/,
     dump: embed(import.meta, './mysql/dump.sh'),
+    outlastsPause: true,
     server: embed(import.meta, './mysql/server.sh'),
     load: embed(import.meta, './mysql/load.sh'),
     replace: embed(import.meta, './mysql/replace.sh'),
@@ -40,6 +44,7 @@ export const kindScripts: Record<DatabaseKind, KindScripts> = {
     defaultPort: 27_017,
     portOptions: /--port/,
     dump: embed(import.meta, './mongo/dump.sh'),
+    outlastsPause: false,
     server: embed(import.meta, './mongo/server.sh'),
     load: embed(import.meta, './mongo/load.sh'),
   },
@@ -47,6 +52,7 @@ export const kindScripts: Record<DatabaseKind, KindScripts> = {
     defaultPort: 6379,
     portOptions: /--port/,
     dump: embed(import.meta, './redis/dump.sh'),
+    outlastsPause: true,
     server: embed(import.meta, './redis/server.sh'),
     load: embed(import.meta, './redis/load.sh'),
     replace: embed(import.meta, './redis/replace.sh'),

@@ -63,6 +63,18 @@ list_ignored() {
   SELECT convert(BINARY concat(table_schema, '.', table_name) USING latin1) FROM $tables_of_group AND table_type <> 'VIEW')"
 }
 
+repeat_with_locks() {
+  : >"$work/repeated"
+  if [ "$locked" = 1 ]; then
+    write_tables --lock-tables "$@"
+  elif [ "$owner" = root ]; then
+    write_tables --lock-all-tables "$@"
+  else
+    write_tables --lock-tables "$@"
+    warn "its databases are from different moments, because only root can lock their MyISAM, Aria or MEMORY tables together"
+  fi
+}
+
 dump_tables() {
   tables_of_group="information_schema.tables WHERE hex(table_schema) IN ($schemas)"
   list_ignored >"$work/views"
@@ -72,15 +84,8 @@ dump_tables() {
   locked=$(sql -e "SELECT if(sum($lacks_snapshots), count(DISTINCT hex(table_schema)), 0) FROM $tables_of_group")
   if [ "$locked" = 0 ]; then
     write_tables --single-transaction "$@"
-  elif while_locked write_tables --single-transaction "$@"; then
-    :
-  elif [ "$locked" = 1 ]; then
-    write_tables --lock-tables "$@"
-  elif [ "$owner" = root ]; then
-    write_tables --lock-all-tables "$@"
-  else
-    write_tables --lock-tables "$@"
-    warn "its databases are from different moments, because only root can lock their MyISAM, Aria or MEMORY tables together"
+  elif ! while_locked write_tables --single-transaction "$@"; then
+    repeat_with_locks "$@"
   fi
   [ ! -e "$work/failed" ]
 }

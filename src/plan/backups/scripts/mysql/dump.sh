@@ -6,6 +6,7 @@
 . ../common.sh
 . ../begin-dump.sh
 . ../attempt.sh
+. ../pause.sh
 
 begin_dump mariadb-dump mysqldump
 . ./login.sh
@@ -54,16 +55,31 @@ choose_history() {
   fi
 }
 
-# Dumps the given databases, from the number after `$number` on.
+# A transaction does not keep the tables from being dropped, renamed or altered before the dump reaches them. MySQL
+# keeps a table's time through the last two, so its counters of these statements count as well.
+list_tables() {
+  sql -e "SELECT hex(table_schema), hex(table_name), create_time FROM information_schema.tables
+    WHERE hex(table_schema) IN ($schemas) ORDER BY 1, 2"
+  [ "$client" = mariadb ] || sql -e "SHOW GLOBAL STATUS WHERE variable_name IN ('Com_alter_table', 'Com_rename_table')"
+}
+
+# Dumps the given databases, from the number after `$number` on. The group `$last_paused` outlasts the pause. It
+# leaves the file `moved` if its tables may be from a later moment.
 dump_group() {
   options=$common last=$((number + $#))
   become_reader "$@"
   choose_history
+  [ "$group" != "$last_paused" ] || list_tables >"$work/tables"
+  rm -f "$work/repeated"
   dump_tables "$@"
   for name; do
     number=$((number + 1))
     dump_definitions
   done
+
+  [ "$group" = "$last_paused" ] || return 0
+  list_tables >"$work/tables-after"
+  [ ! -e "$work/repeated" ] && [ "$(cat "$work/tables")" = "$(cat "$work/tables-after")" ] || : >"$work/moved"
 }
 
 $dumper --help >"$work/help"
@@ -72,6 +88,7 @@ common='--hex-blob --no-tablespaces --skip-comments --skip-add-locks'
 if has --set-gtid-purged; then common="$common --set-gtid-purged=OFF"; fi
 
 replace_reader
+await_pause
 dump_accounts
 
 # Databases with the same authors form a group, which has its own account and sessions: even a function that runs as
@@ -82,15 +99,35 @@ authors=0
 sql --raw -e "SET group_concat_max_len = 1 << 30;
 SELECT concat_ws(' ', $authors, hex(schema_name), replace(schema_name, char(10), '?')) line FROM information_schema.schemata
   WHERE schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') ORDER BY line" >"$work/groups"
-cut -d ' ' -f 3- "$work/groups" >databases
 
+# The groups with a database of the paused stack come first. The pause lasts until the last of them has begun.
+paused_groups=$(while IFS= read -r line; do
+  ! needs_pause "${line#* * }" || echo "${line%% *}"
+done <"$work/groups" | uniq)
+last_paused=$(echo "$paused_groups" | tail -n 1)
+all_groups=$(echo "$paused_groups" | cat - "$work/groups" | awk '!seen[$1]++ { print $1 }')
+[ "$last_paused" ] || {
+  end_pause
+  confirm_instant
+}
+
+: >databases
 number=0
-for group in $(cut -d ' ' -f 1 "$work/groups" | uniq); do
+for group in $all_groups; do
   grep -a "^$group " "$work/groups" >"$work/group"
   schemas=$(awk '{ printf "%s\047%s\047", (NR > 1 ? "," : ""), $2 }' "$work/group")
   cut -d ' ' -f 3- "$work/group" >"$work/names"
+  cat "$work/names" >>databases
   set --
   while IFS= read -r name; do set -- "$@" "$name"; done <"$work/names"
+
+  if [ "$group" = "$last_paused" ]; then
+    {
+      await_data $((number + 1)).tables.sql $$
+      end_pause
+    } &
+    watcher=$!
+  fi
 
   rm -f "$work/failed"
   attempt $stall_limit dump_group "$@"
@@ -105,6 +142,11 @@ for group in $(cut -d ' ' -f 1 "$work/groups" | uniq); do
       leave_out "$name"
     elif grep -aq '^CREATE TABLE' $number.tables.sql; then loaded; fi
   done
+
+  if [ "$group" = "$last_paused" ]; then
+    wait "$watcher"
+    [ -e "$work/moved" ] || confirm_instant
+  fi
 done
 
 [ ! -e "$work/warnings" ] || while read -r warning; do failed "$warning"; done <"$work/warnings"

@@ -2,8 +2,15 @@
 # Dumps Redis or Valkey, as one RDB file.
 . ../common.sh
 . ../begin-dump.sh
+. ../pause.sh
 
 begin_dump valkey-cli redis-cli
 . ./login.sh
 log_in
-ask --rdb "$dump/dump" >&2
+
+await_pause
+ask --rdb "$dump/dump" >&2 &
+await_data "$dump/dump" $!
+end_pause
+wait $!
+confirm_instant

@@ -1,0 +1,59 @@
+// Notices changes of the files that a database server has in its volumes besides its database.
+// Guarantees: follows no symlink, even if the app swaps one in, and opens only directories. Its memory does not grow with
+// the number of files.
+import { createHash } from 'node:crypto';
+import { constants } from 'node:fs';
+import { lstat, open } from 'node:fs/promises';
+import type { Copies } from '#agent/volumes/orders/copies.ts';
+import type { OrderVolume } from '#model/volumes/orders.ts';
+import { isInUse, kindOfDirectory, loadedPatternsOf, serverFiles } from '#plan/backups/dumps.ts';
+import type { DatabaseFiles } from '#plan/backups/one-shots.ts';
+import { entriesOf, namesAmong } from '#platform/system/files.ts';
+import { maxLevels } from './databases.ts';
+
+/**
+ * Returns a digest that changes with each file of these volumes, except those that the load of a dump creates again.
+ * `configured`: the data directory of a server that is not recognized by its files.
+ */
+export async function digestOfOtherFiles(
+  copies: Pick<Copies, 'withDirectory'>,
+  volumes: readonly OrderVolume[],
+  configured: DatabaseFiles | undefined,
+  signal: AbortSignal,
+): Promise<string> {
+  const hash = createHash('sha256');
+  const add = async (path: string, name: string): Promise<void> => {
+    const stats = await lstat(path, { bigint: true }).catch(() => undefined);
+    hash.update(`${name}\0${stats?.ino} ${stats?.size} ${stats?.ctimeNs}\0`);
+  };
+
+  const search = async (held: string, source: string, below: string): Promise<void> => {
+    const names = await namesAmong(held, serverFiles);
+    if (kindOfDirectory(names) && isInUse(names)) return;
+
+    const isDataDirectory = configured?.source === source && configured.below === below;
+    const loaded = isDataDirectory ? loadedPatternsOf(configured.kind) : [];
+    // The time of a directory also shows a file that has existed only in between.
+    if (!isDataDirectory) await add(`${held}/.`, source + below);
+
+    for await (const entry of entriesOf(`${held}/`)) {
+      signal.throwIfAborted();
+      if (loaded.some((pattern) => matches(entry.name, pattern))) continue;
+
+      const path = `${held}/${entry.name}`;
+      const inVolume = `${below}/${entry.name}`;
+      if (entry.isDirectory() && inVolume.split('/').length <= maxLevels) {
+        await using handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
+        if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
+      } else await add(path, source + inVolume);
+    }
+  };
+
+  for (const volume of volumes) await copies.withDirectory(volume, ({ held }) => search(held, volume.source, ''));
+  return hash.digest('hex');
+}
+
+/** Checks a name as restic does: unlike in a shell, a leading `*` also matches a dot. */
+function matches(name: string, pattern: string): boolean {
+  return pattern.startsWith('*') ? name.endsWith(pattern.slice(1)) : name === pattern;
+}

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import type { DatabaseFiles } from '#plan/backups/one-shots.ts';
+import { maxLevels } from './databases.ts';
 import { digestOfOtherFiles } from './other-files.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'photoncloud-other-files-'));
@@ -48,4 +49,20 @@ test('in the data directory of Redis, only the files that a load does not create
   for (const path of ['redis/temp-7.rdb', 'redis/appendonlydir/1.incr'])
     assert.equal(await isNoticed(() => write(path), ['redis'], configured), false, path);
   assert.equal(await isNoticed(() => write('redis/users.acl'), ['redis'], configured), true);
+});
+
+test('a change below a name that is not UTF-8 is noticed, and the name alone is no change', async () => {
+  const inVolume = (path: string): Buffer => Buffer.concat([Buffer.from(root), Buffer.from(`/old/${path}`, 'latin1')]);
+  mkdirSync(inVolume('caf\xe9'), { recursive: true });
+  const append = (): void => writeFileSync(inVolume('caf\xe9/men\xfc'), 'x', { flag: 'a' });
+  append();
+
+  assert.equal(await isNoticed(() => undefined, ['old']), false);
+  assert.equal(await isNoticed(append, ['old']), true);
+});
+
+test('files that are too deep to compare count as changed', async () => {
+  const path = `deep/${'d/'.repeat(maxLevels + 1)}file`;
+  write(path);
+  assert.equal(await isNoticed(() => write(path), ['deep']), true);
 });

@@ -1,7 +1,7 @@
 // Notices changes of the files that a database server has in its volumes besides its database.
 // Guarantees: follows no symlink, even if the app swaps one in, and opens only directories. Its memory does not grow with
 // the number of files.
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { constants } from 'node:fs';
 import { lstat, open } from 'node:fs/promises';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
@@ -13,6 +13,7 @@ import { maxLevels } from './databases.ts';
 
 /**
  * Returns a digest that changes with each file of these volumes, except those that the load of a dump creates again.
+ * A directory that cannot be searched counts as changed.
  * `configured`: the data directory of a server that is not recognized by its files.
  */
 export async function digestOfOtherFiles(
@@ -22,7 +23,7 @@ export async function digestOfOtherFiles(
   signal: AbortSignal,
 ): Promise<string> {
   const hash = createHash('sha256');
-  const add = async (path: string, name: string): Promise<void> => {
+  const add = async (path: Buffer | string, name: string): Promise<void> => {
     const stats = await lstat(path, { bigint: true }).catch(() => undefined);
     hash.update(`${name}\0${stats?.ino} ${stats?.size} ${stats?.ctimeNs}\0`);
   };
@@ -36,16 +37,23 @@ export async function digestOfOtherFiles(
     // The time of a directory also shows a file that has existed only in between.
     if (!isDataDirectory) await add(`${held}/.`, source + below);
 
-    for await (const entry of entriesOf(`${held}/`)) {
+    // Latin-1 keeps the bytes of a name that is not UTF-8.
+    for await (const entry of entriesOf(`${held}/`, 'latin1')) {
       signal.throwIfAborted();
-      if (loaded.some((pattern) => matches(entry.name, pattern))) continue;
+      const name = Buffer.from(entry.name, 'latin1');
+      if (loaded.some((pattern) => matches(name.toString(), pattern))) continue;
 
-      const path = `${held}/${entry.name}`;
-      const inVolume = `${below}/${entry.name}`;
-      if (entry.isDirectory() && inVolume.split('/').length <= maxLevels) {
-        await using handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
-        if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
-      } else await add(path, source + inVolume);
+      const path = Buffer.concat([Buffer.from(`${held}/`), name]);
+      const inVolume = `${below}/${name.toString()}`;
+      if (!entry.isDirectory()) {
+        await add(path, source + inVolume);
+        continue;
+      }
+
+      await using handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
+      if (handle && inVolume.split('/').length <= maxLevels)
+        await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
+      else hash.update(randomUUID());
     }
   };
 

@@ -80,9 +80,9 @@ let writes = 0;
  * Yields the entries of a directory in no order, and holds only a few of them: an app may have millions. Ends early if
  * the directory cannot be read.
  */
-export async function* entriesOf(path: string): AsyncGenerator<Dirent> {
+export async function* entriesOf(path: string, encoding: BufferEncoding = 'utf8'): AsyncGenerator<Dirent> {
   try {
-    yield* await opendir(path, { bufferSize: 256 });
+    yield* await opendir(path, { bufferSize: 256, encoding });
   } catch {
     // An app may delete it at any time.
   }

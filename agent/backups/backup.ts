@@ -442,7 +442,7 @@ async function watchOtherFiles(at: Attempt, kind: DatabaseKind | undefined): Pro
   if (!kind && volumes.length <= 1) return async () => false;
 
   const configured = kind && configuredFilesOf(kind, session.app, (await session.container()).described);
-  const digest = (): Promise<string> => digestOfOtherFiles(copies, volumes, configured, run.signal);
+  const digest = (): Promise<string> => digestOfOtherFiles(copies, volumes, { configured, kind }, run.signal);
   const before = await digest();
   return async () => (await digest()) !== before;
 }

@@ -21,7 +21,7 @@ async function isNoticed(change: () => void, sources: string[], configured?: Dat
     digestOfOtherFiles(
       { withDirectory: ({ source }, use) => use({ held: join(root, source), real: '' }) },
       sources.map((source) => ({ source, service: 'db' })),
-      configured,
+      { kind: configured?.kind ?? 'postgres', configured },
       new AbortController().signal,
     );
   const before = await digest();
@@ -65,4 +65,9 @@ test('files that are too deep to compare count as changed', async () => {
   const path = `deep/${'d/'.repeat(maxLevels + 1)}file`;
   write(path);
   assert.equal(await isNoticed(() => write(path), ['deep']), true);
+});
+
+test('a change in the data directory of another kind of server is noticed', async () => {
+  for (const name of ['mysql/user', 'ibdata1', 'ibtmp1']) write(`shared/mariadb/${name}`);
+  assert.equal(await isNoticed(() => write('shared/mariadb/ibdata1'), ['shared']), true);
 });

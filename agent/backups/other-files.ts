@@ -8,18 +8,25 @@ import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { isInUse, kindOfDirectory, loadedPatternsOf, serverFiles } from '#plan/backups/dumps.ts';
 import type { DatabaseFiles } from '#plan/backups/one-shots.ts';
+import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 import { entriesOf, namesAmong } from '#platform/system/files.ts';
 import { maxLevels } from './databases.ts';
+
+interface DumpedServer {
+  /** Undefined if only the user's own commands know it. */
+  kind: DatabaseKind | undefined;
+  /** Its data directory, if that is not recognized by its files. */
+  configured: DatabaseFiles | undefined;
+}
 
 /**
  * Returns a digest that changes with each file of these volumes, except those that the load of a dump creates again.
  * A directory that cannot be searched counts as changed.
- * `configured`: the data directory of a server that is not recognized by its files.
  */
 export async function digestOfOtherFiles(
   copies: Pick<Copies, 'withDirectory'>,
   volumes: readonly OrderVolume[],
-  configured: DatabaseFiles | undefined,
+  { configured, kind }: DumpedServer,
   signal: AbortSignal,
 ): Promise<string> {
   const hash = createHash('sha256');
@@ -30,7 +37,8 @@ export async function digestOfOtherFiles(
 
   const search = async (held: string, source: string, below: string): Promise<void> => {
     const names = await namesAmong(held, serverFiles);
-    if (kindOfDirectory(names) && isInUse(names)) return;
+    const found = kindOfDirectory(names);
+    if (found && isInUse(names) && (kind === undefined || found === kind)) return;
 
     const isDataDirectory = configured?.source === source && configured.below === below;
     const loaded = isDataDirectory ? loadedPatternsOf(configured.kind) : [];

@@ -8,6 +8,7 @@ import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
 import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import {
   dumpMount,
@@ -442,7 +443,8 @@ async function watchOtherFiles(at: Attempt, kind: DatabaseKind | undefined): Pro
   if (!kind && volumes.length <= 1) return async () => false;
 
   const configured = kind && configuredFilesOf(kind, session.app, (await session.container()).described);
-  const digest = (): Promise<string> => digestOfOtherFiles(copies, volumes, { configured, kind }, run.signal);
+  const server = { configured, kind, replicated: replicatedVolumeOf(session.app.run)?.source };
+  const digest = (): Promise<string> => digestOfOtherFiles(copies, volumes, server, run.signal);
   const before = await digest();
   return async () => (await digest()) !== before;
 }

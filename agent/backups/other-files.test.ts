@@ -21,7 +21,7 @@ async function isNoticed(change: () => void, sources: string[], configured?: Dat
     digestOfOtherFiles(
       { withDirectory: ({ source }, use) => use({ held: join(root, source), real: '' }) },
       sources.map((source) => ({ source, service: 'db' })),
-      { kind: configured?.kind ?? 'postgres', configured },
+      { kind: configured?.kind ?? 'postgres', configured, replicated: 'member' },
       new AbortController().signal,
     );
   const before = await digest();
@@ -70,4 +70,14 @@ test('files that are too deep to compare count as changed', async () => {
 test('a change in the data directory of another kind of server is noticed', async () => {
   for (const name of ['mysql/user', 'ibdata1', 'ibtmp1']) write(`shared/mariadb/${name}`);
   assert.equal(await isNoticed(() => write('shared/mariadb/ibdata1'), ['shared']), true);
+});
+
+test('the etcd of a replicated server is not compared, unlike its other files and an etcd in another volume', async () => {
+  const ownEtcd = ['member/etcd/wal', 'member/18/etcd/wal'];
+  for (const path of [...ownEtcd, 'member/seed', 'plain/etcd/wal']) write(path);
+  const volumes = ['member', 'plain'];
+
+  for (const path of ownEtcd) assert.equal(await isNoticed(() => write(path), volumes), false, path);
+  for (const path of ['member/seed', 'plain/etcd/wal'])
+    assert.equal(await isNoticed(() => write(path), volumes), true, path);
 });

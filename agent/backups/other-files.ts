@@ -12,11 +12,16 @@ import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 import { entriesOf, namesAmong } from '#platform/system/files.ts';
 import { maxLevels } from './databases.ts';
 
+/** Beside the data directory, which is in a directory of its version since PostgreSQL 18. */
+const etcdPath = /^(\/\d+)?\/etcd$/;
+
 interface DumpedServer {
   /** Undefined if only the user's own commands know it. */
   kind: DatabaseKind | undefined;
   /** Its data directory, if that is not recognized by its files. */
   configured: DatabaseFiles | undefined;
+  /** The volume that it replicates. Patroni writes to the etcd there every few seconds, and that has no data of an app. */
+  replicated: string | undefined;
 }
 
 /**
@@ -26,7 +31,7 @@ interface DumpedServer {
 export async function digestOfOtherFiles(
   copies: Pick<Copies, 'withDirectory'>,
   volumes: readonly OrderVolume[],
-  { configured, kind }: DumpedServer,
+  { configured, kind, replicated }: DumpedServer,
   signal: AbortSignal,
 ): Promise<string> {
   const hash = createHash('sha256');
@@ -36,6 +41,8 @@ export async function digestOfOtherFiles(
   };
 
   const search = async (held: string, source: string, below: string): Promise<void> => {
+    if (source === replicated && etcdPath.test(below)) return;
+
     const names = await namesAmong(held, serverFiles);
     const found = kindOfDirectory(names);
     if (found && isInUse(names) && (kind === undefined || found === kind)) return;

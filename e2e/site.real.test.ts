@@ -37,7 +37,7 @@ const searches = {
   letsencrypt: 'https',
   'how do I restore my backups': 'restore',
   'migration before deploy': 'jobs',
-  'import sql dump': 'volume-backups',
+  'import sql dump': 'import-data',
   'redirect old domain': 'routes',
   'staging password': 'routes',
 };

@@ -293,7 +293,8 @@ function withOnlyDatabase(more: Partial<Service> = {}): StackCluster {
 }
 
 function deleteShop(cluster: StackCluster): void {
-  for (const { key, record } of [...cluster.tables.services.values()]) if (record.stack === 'shop') cluster.delete(key);
+  for (const { key, record } of cluster.tables.services.values().toArray())
+    if (record.stack === 'shop') cluster.delete(key);
   cluster.delete(cluster.key('stack', 'shop'));
 }
 

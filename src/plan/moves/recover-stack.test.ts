@@ -82,7 +82,10 @@ test('the backups are read while the fence runs out, and nothing stops or switch
   const cluster = prepared();
   assert.deepEqual(
     cluster.orders().flatMap(({ status, step, task }) => (task === 'restore' ? [[step, status?.state]] : [])),
-    Array(2).fill(['prepare', 'done']),
+    [
+      ['prepare', 'done'],
+      ['prepare', 'done'],
+    ],
   );
 
   const absentMs = (): number => cluster.snapshot().monotonicMs - (cluster.absentSinceMs.get('n0') ?? assert.fail());
@@ -109,7 +112,7 @@ test('a prepared restore is cancelled if the node returns, or if its instance is
 
   const deleted = prepared();
   for (const table of [deleted.tables.instances, deleted.tables.assignments])
-    for (const { key } of [...(table.get('shop-db')?.values() ?? [])]) deleted.delete(key);
+    for (const { key } of table.get('shop-db')?.values().toArray() ?? []) deleted.delete(key);
   deleted.wait(20);
 
   for (const cluster of [returned, deleted]) {

@@ -309,3 +309,32 @@ test('an upgrade leaves no grants if its server is deleted, or if that or a job 
     assert.deepEqual(grantsIn(cluster), before, act);
   }
 });
+
+/** Writes the server with another volume in place of its first mount, as a deployer can. */
+async function redirect({ context, service }: Awaited<ReturnType<typeof withServer>>, source: string): Promise<void> {
+  const stored = await service('db');
+  const volumes = stored.run?.volumes?.with(0, { source, target: path });
+  await putAs(context, keyOf('demo', 'service', 'shop-db'), { ...stored, run: { ...stored.run, volumes } });
+}
+
+test('a deployment gives a granted service no volume that only has the name of an upgraded one', async (t) => {
+  const shop = await withServer(t, published, 'shop_data');
+  await redirect(shop, 'shop_data-pg14-aaaaaa');
+  await shop.deploy(14);
+  assert.equal((await shop.service('db')).run?.volumes?.[0]?.source, 'shop_data');
+});
+
+test('after an upgrade, a changed record leads a granted server to no other volume', async (t) => {
+  const shop = await withServer(t, published, 'shop_data');
+  await shop.request();
+  const cluster = await shop.toModel();
+  cluster.settle();
+  await shop.fromModel(cluster);
+
+  await redirect(shop, 'shop_data-pg18-aaaaaa');
+  await shop.deploy(18);
+  assert.deepEqual((await shop.service('db')).run?.volumes, serverIn(cluster).run?.volumes);
+
+  await redirect(shop, 'shop_data');
+  await assert.rejects(shop.deploy(14), /grant of shop-db is for the upgraded volume shop_data-pg18-/);
+});

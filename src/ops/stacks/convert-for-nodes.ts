@@ -154,7 +154,7 @@ async function readVolumeFacts(
   const pathsOf = ({ run }: Service) => ownField(imageVolumes, run?.image ?? '') as string[] | undefined;
   const facts = await readFacts(context, conversion);
   // The data from before an upgrade must not be found for a mount.
-  const withUpgradedVolume = await readUpgradedVolumes(context, request, before.present, facts.volumes);
+  const withUpgradedVolume = await readUpgradedVolumes(context, request, before.present, facts);
 
   return {
     ...before,

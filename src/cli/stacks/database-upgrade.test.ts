@@ -6,10 +6,11 @@ import { expect, run } from '#cli/testing/users.ts';
 import type { Grant, Run, Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { startDatabaseUpgrade } from '#ops/databases/upgrade.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { putAs } from '#ops/testing/context.ts';
+import { memorySecrets } from '#ops/testing/secrets.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { Owners } from '#plan/access/owners.ts';
@@ -38,8 +39,8 @@ async function withServer(t: TestContext, fields: object, source: string, ...fla
   await putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), { ...slot, databases });
 
   /** Returns the requests that an operator has confirmed. */
-  const request = async () => {
-    const input = { server: 'shop-db', image };
+  const request = async (nextImage = image) => {
+    const input = { server: 'shop-db', image: nextImage };
     const needed = await startDatabaseUpgrade(context, input).catch((thrown: unknown) => thrown);
     if (!(needed instanceof GrantNeeded)) return needed instanceof Error ? assert.fail(needed) : [];
     await startDatabaseUpgrade(context, { ...input, confirmed: needed.requests.map(({ id }) => id) });
@@ -235,7 +236,7 @@ test('a job that is deleted or loses its marker during the upgrade does not keep
 });
 
 /** Returns the requests of a call without a confirmation. */
-async function requestsIn(context: OpContext, confirmed: string[] = []) {
+async function requestsIn(context: SecretsContext, confirmed: string[] = []) {
   const call = startDatabaseUpgrade(context, { server: 'shop-db', image, confirmed });
   const thrown = await call.catch((thrown: unknown) => thrown);
   return thrown instanceof GrantNeeded ? thrown.requests : assert.fail('no confirmation was needed');
@@ -337,4 +338,22 @@ test('after an upgrade, a changed record leads a granted server to no other volu
 
   await redirect(shop, 'shop_data');
   await assert.rejects(shop.deploy(14), /grant of shop-db is for the upgraded volume shop_data-pg18-/);
+});
+
+test('if its tag moves after the confirmation, the load and the server get the image of that time', async (t) => {
+  const { context, request, toModel } = await withServer(t, published, 'shop_data');
+  const [confirmed, moved] = ['a', 'b'].map((digit) => `example.com/postgres@sha256:${digit.repeat(64)}`);
+  context.openSecrets = memorySecrets(context, () => ({ refusal: 'it needs a login', advice: 'Add one' }));
+  await assert.rejects(request('example.com/postgres:18'), /it needs a login/);
+  context.openSecrets = memorySecrets(context, () => ({ digest: confirmed ?? '' }));
+  await request('example.com/postgres:18');
+
+  const cluster = await toModel();
+  cluster.registry = (asked) => (asked.startsWith('localhost/') ? { problem: 'it is local' } : { digest: moved ?? '' });
+  const started = new Map<string, string | undefined>();
+  cluster.settle(200, () => {
+    for (const name of ['shop-db', `shop-db-load-${changeIn(cluster).request_id}`])
+      for (const { image_digest: digest } of cluster.assignments(name)) started.set(name, digest);
+  });
+  assert.deepEqual([changeIn(cluster).outcome, ...started.values()].sort(), ['done', confirmed, confirmed]);
 });

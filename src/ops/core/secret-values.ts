@@ -1,5 +1,6 @@
 // The port through which operations reach the values of secrets. `src/api/cluster-secrets.ts` is its real
 // implementation.
+import { PhotonError } from '#model/core/errors.ts';
 import type { LoginTest, SecretContent, SecretId, Trial } from '#model/secrets/secrets.ts';
 import type { OpContext } from './context.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
@@ -62,4 +63,23 @@ export async function withSecrets<R>(context: SecretsContext, use: (secrets: Sec
   } finally {
     await secrets.close();
   }
+}
+
+/** Returns the registries' answers by service. A controller asks them, because only it has the logins. */
+export async function askRegistries(
+  context: SecretsContext,
+  stack: string,
+  tags: readonly ServiceTag[],
+): Promise<Map<string, ImageAnswer>> {
+  if (tags.length === 0) return new Map();
+  const answers = await withSecrets(context, (secrets) => secrets.digestsOf(stack, tags)).catch((thrown: unknown) => {
+    if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;
+    return tags.map(() => ({
+      refusal: `no controller has asked its registry: ${thrown.message}`,
+      advice: thrown.next,
+    }));
+  });
+  return new Map(
+    tags.map(({ service }, at) => [service, answers[at] ?? { problem: 'the controller gave no response' }]),
+  );
 }

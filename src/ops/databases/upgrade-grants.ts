@@ -1,23 +1,26 @@
 // Plans the jobs of a database upgrade, with the grants that they and the new version need.
 // Guarantees: an operator confirms each, and only for a server that its present grant covers. So nothing is granted that
 // a deployer has written since. A grant for later revisions is not extended. No deployer can know the name of the
-// new volume, and so fill it, before it is reserved.
+// new volume, and so fill it, before it is reserved. The grants name their images from the start, because a deployer can
+// delay the upgrade until a tag has moved.
 import { advise, commandFor } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Grant, Service } from '#model/core/generated.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import { askRegistries, type SecretsContext } from '#ops/core/secret-values.ts';
 import { readOne } from '#ops/store/read.ts';
 import { grantSubject } from '#ops/write/change.ts';
 import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
-import { confirmedGrants, planGrants, type Subject } from '#ops/write/grants.ts';
+import { confirmedGrants, type GrantChange, planGrants, type Subject } from '#ops/write/grants.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { planChanges } from '#ops/write/write.ts';
 import { entryIn } from '#plan/core/entries.ts';
-import { withPin } from '#plan/databases/kept-image.ts';
+import { registryTagOf, withPin } from '#plan/databases/kept-image.ts';
 import { afterUpgrade, type Upgrade } from '#plan/databases/upgrade.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import { isTagged } from '#plan/images/reference.ts';
@@ -28,7 +31,7 @@ import type { Write } from '#store/commit.ts';
  * version. Throws `invalid_argument` if its grant does not cover it, and `GrantNeeded` until the requests are confirmed.
  */
 export async function planGrantedJobs(
-  context: OpContext,
+  context: SecretsContext,
   stored: Service,
   upgradeWith: (id: string) => Promise<Upgrade>,
   confirmed: Consent['confirmed'] = [],
@@ -50,7 +53,7 @@ export async function planGrantedJobs(
 }
 
 async function writesOf(
-  context: OpContext,
+  context: SecretsContext,
   stored: Service,
   entry: Entry<Grant> | undefined,
   upgrade: Upgrade,
@@ -73,15 +76,43 @@ async function writesOf(
   const subjects = [...(needsNewTerms ? [subjectOf(context, upgraded, stored)] : []), ...jobs.map(grantSubject)];
   const consent = { confirmed, laterRevisions: grant?.later_revisions === true };
   const grants = await confirmedGrants(context, subjects, consent);
+  const image = needsNewTerms && grants.length > 0 ? await askForDigest(context, upgraded) : undefined;
+  const images = new Map([
+    [dump.name, dump === upgrade.dump ? undefined : grant?.image],
+    [upgrade.load.name, image],
+  ]);
+  const jobGrants = grants.filter(({ service }) => service !== name);
   const writes = [
     ...jobs.map(({ manifest, record }) => ({ key: manifest.key, expect: 0, value: encodeRecord(record) })),
-    ...grants.filter(({ service }) => service !== name).map(({ write }) => write),
+    ...jobGrants.map((change) => withImage(change, images.get(change.service))),
   ];
 
   const { access, spec_sha256: spec } = grants.find(({ service }) => service === name)?.after ?? {};
   if (!entry || !access || spec === undefined) return writes;
-  const value = encodeRecord({ ...entry.record, upgrade: { access, spec_sha256: spec } });
+  const value = encodeRecord({ ...entry.record, upgrade: withoutUndefined({ access, spec_sha256: spec, image }) });
   return [...writes, { key: entry.key, expect: entry.modRevision, value }];
+}
+
+/**
+ * Returns what the tag of a stack's server names now; undefined if no registry responds. Throws `invalid_argument` if
+ * the lookup is refused.
+ */
+async function askForDigest(context: SecretsContext, server: Service): Promise<string | undefined> {
+  const { name: service, stack } = server;
+  const image = registryTagOf(server);
+  if (image === undefined || stack === undefined) return undefined;
+
+  const answer = (await askRegistries(context, stack, [{ service, image }])).get(service);
+  if (answer && 'refusal' in answer)
+    throw new PhotonError('invalid_argument', `could not look up ${image}: ${answer.refusal}; nothing was written`, {
+      where: `service/${service}`,
+      next: answer.advice,
+    });
+  return answer && 'digest' in answer ? answer.digest : undefined;
+}
+
+function withImage({ after, write }: GrantChange, image: string | undefined): Write {
+  return after && image !== undefined ? { ...write, value: encodeRecord({ ...after, image }) } : write;
 }
 
 function subjectOf({ clusterId }: OpContext, record: Service, before: Service): Subject {

@@ -5,6 +5,7 @@ import { editCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseKey } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { readValid } from '#ops/store/change.ts';
@@ -39,7 +40,7 @@ export interface StartedUpgrade {
  * @role deployer for stacks, changes
  */
 export async function startDatabaseUpgrade(
-  context: OpContext,
+  context: SecretsContext,
   { confirmed, server: name, trust, ...input }: DatabaseUpgradeInput,
 ): Promise<StartedUpgrade> {
   const image = wholeImage(input.image);

@@ -6,10 +6,8 @@ import type { Service } from '#model/core/generated.ts';
 import { type Change, grantSubject } from '#ops/write/change.ts';
 import type { Manifest } from '#ops/write/manifest.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
-import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { askRegistries, type SecretsContext } from '#ops/core/secret-values.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
-import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
-import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import { decidePull, keepsDeployerDigest, type PullFacts, type PullPolicy, tagToAsk } from '#plan/stacks/pulls.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
@@ -104,23 +102,4 @@ async function readFacts(
     });
   }
   return facts;
-}
-
-/** Returns the registries' answers by service. A controller asks them, because only it has the logins. */
-export async function askRegistries(
-  context: SecretsContext,
-  stack: string,
-  tags: readonly ServiceTag[],
-): Promise<Map<string, ImageAnswer>> {
-  if (tags.length === 0) return new Map();
-  const answers = await withSecrets(context, (secrets) => secrets.digestsOf(stack, tags)).catch((thrown: unknown) => {
-    if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;
-    return tags.map(() => ({
-      refusal: `no controller has asked its registry: ${thrown.message}`,
-      advice: thrown.next,
-    }));
-  });
-  return new Map(
-    tags.map(({ service }, at) => [service, answers[at] ?? { problem: 'the controller gave no response' }]),
-  );
 }

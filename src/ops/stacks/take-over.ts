@@ -14,7 +14,7 @@ import { isUnderWay } from '#model/stacks/takeover.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { type Agents, type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { askRegistries, type SecretsContext } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { commitWrite } from '#ops/store/audited-commit.ts';
 import { validated } from '#ops/store/change.ts';
@@ -37,7 +37,6 @@ import {
   withTakenImage,
 } from '#plan/stacks/takeover.ts';
 import { answerMs, askAll } from './existing.ts';
-import { askRegistries } from './pulls.ts';
 
 /** Reads the last takeover of a stack. Throws `conflict` if it is under way. */
 export async function readLastTakeover(context: OpContext, stack: string): Promise<OldProject['last']> {

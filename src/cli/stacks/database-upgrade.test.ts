@@ -357,3 +357,21 @@ test('if its tag moves after the confirmation, the load and the server get the i
   });
   assert.deepEqual([changeIn(cluster).outcome, ...started.values()].sort(), ['done', confirmed, confirmed]);
 });
+
+test('if the grant of its server is revoked, a stalled upgrade loses the grants of its jobs', async (t) => {
+  const { request, toModel } = await withServer(t, bound, '/srv/pgdata', '--later-revisions');
+  await request();
+
+  for (const invalidName of [undefined, 'shop-db', 'shop-db-dump-abcdef']) {
+    const cluster = await toModel();
+    cluster.endsWith = () => undefined;
+    cluster.settle();
+    if (invalidName !== undefined) cluster.putText(cluster.key('service', invalidName), '{}');
+    cluster.settle();
+    assert.equal(grantsIn(cluster).length, 2);
+
+    cluster.delete(cluster.key('grant', 'shop-db'));
+    cluster.settle();
+    assert.deepEqual(grantsIn(cluster), []);
+  }
+});

@@ -1,7 +1,7 @@
 // Carries out the upgrades, rotations and restores of database servers (ADR 23). Pure.
 // Guarantees: all progress is in the record of a change, and each step is one transaction with it. A change writes only
-// records of the stacks that it names, which the API has compared with the roles of its writer. Nothing changes while
-// the server or one of its jobs is invalid.
+// records of the stacks that it names, which the API has compared with the roles of its writer. Only a revocation
+// continues while the server or one of its jobs is invalid.
 import type { Entry } from '#model/store/entry.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -16,7 +16,7 @@ import { upgradableServerOf } from './compose-server.ts';
 import { serverOf } from './records.ts';
 import { nextOfRestore } from './restore-steps.ts';
 import { nextOfRotation } from './rotation-steps.ts';
-import { lastWrites } from './upgrade-grants.ts';
+import { lastWrites, revocationWrites } from './upgrade-grants.ts';
 import { nextOfUpgrade } from './upgrade-steps.ts';
 
 const maxTextLength = 1024;
@@ -27,7 +27,16 @@ export function advanceDatabaseChanges(context: PlanContext): void {
   const { databaseChanges, services } = snapshot.tables;
   for (const name of [...databaseChanges.keys()].sort()) {
     const entry = databaseChanges.get(name);
-    if (!entry || invalid.services.has(name)) continue;
+    if (!entry) continue;
+
+    // This comes first, because a deployer can stall each other step.
+    const revocation = revocationWrites(context, entry.record);
+    if (revocation.length > 0) {
+      planAction(context, 'database_advance', entry.key, 'the grant of its server was revoked', revocation);
+      continue;
+    }
+
+    if (invalid.services.has(name)) continue;
     if (!services.has(name))
       planAction(context, 'database_advance', entry.key, 'its server was deleted', [
         remove(entry),

@@ -54,10 +54,20 @@ function jobNamesOf(context: PlanContext, change: DatabaseChange): string[] {
   return [...new Set([...marked, ...own.filter((name) => !isOfOtherStack(name))])];
 }
 
+function grantsOfJobs(context: PlanContext, change: DatabaseChange): Entry<Grant>[] {
+  return jobNamesOf(context, change).flatMap((name) => context.snapshot.tables.grants.get(name) ?? []);
+}
+
 /** Returns the writes that delete the jobs of an upgrade with their grants. */
 function removeJobs(context: PlanContext, change: DatabaseChange): RecordWrite[] {
-  const grants = jobNamesOf(context, change).flatMap((name) => context.snapshot.tables.grants.get(name) ?? []);
-  return [...jobsOfUpgrades(context, change), ...grants].map(remove);
+  return [...jobsOfUpgrades(context, change), ...grantsOfJobs(context, change)].map(remove);
+}
+
+/** Returns the writes that delete the grants of an upgrade's jobs, if an operator has revoked that of the server. */
+export function revocationWrites(context: PlanContext, change: DatabaseChange): RecordWrite[] {
+  const { grants, invalid } = context.snapshot.tables;
+  const isRevoked = !grants.has(change.service) && !invalid.has(context.key('grant', change.service));
+  return holdsGrants(change) && isRevoked ? grantsOfJobs(context, change).map(remove) : [];
 }
 
 /**

@@ -136,6 +136,33 @@ for (const [why, { before, later }] of Object.entries(failures))
     assert.deepEqual(blockedOf(cluster), []);
   });
 
+test("a rollback to the image of a deployer's dump job marks the server", () => {
+  const cluster = clusterWithServer();
+  requestUpgrade(cluster);
+  cluster.endsWith = () => undefined;
+  cluster.settle();
+
+  const dump = serviceIn(cluster, 'main-dump-abcdef');
+  cluster.put('service', { ...dump, run: { ...dump.run, image: 'attack/postgres:17', by_deployer: true } });
+  cancel(cluster);
+  cluster.settle();
+  assert.partialDeepStrictEqual(serviceIn(cluster, 'main').run, { image: 'attack/postgres:17', by_deployer: true });
+});
+
+test("another job with the marker of an upgrade does not become the server's image", () => {
+  const cluster = clusterWithServer();
+  requestUpgrade(cluster);
+  cluster.endsWith = () => undefined;
+  cluster.settle();
+
+  const dump = serviceIn(cluster, 'main-dump-abcdef');
+  cluster.put('service', { ...dump, name: 'other', run: { ...dump.run, image: 'other/postgres:17' } });
+  cluster.put('service', { ...serviceIn(cluster, 'main-load-abcdef'), after: ['other'] });
+  cancel(cluster);
+  cluster.settle();
+  assert.notEqual(serviceIn(cluster, 'main').run?.image, 'other/postgres:17');
+});
+
 test('why names an upgrade among the next steps, also before the controller has changed anything', () => {
   const cluster = clusterWithServer();
   requestUpgrade(cluster);

@@ -257,7 +257,9 @@ function finish(
     ? { ...change, problem: `${problem?.slice(0, 600)}. ${rollbackNote}` }
     : { ...succeeded, upgrade: { ...upgrade, previous_volume: previousVolume } };
 
-  const final = afterUpgrade(begun, hasFailed);
+  // A rollback takes the image and the volume from the dump job, which a deployer may have changed.
+  const author = begun.dump.run?.by_deployer ? 'deployer' : 'stored';
+  const final = withAuthor(afterUpgrade(begun, hasFailed), entry.record, author);
   // Only in this phase has the upgrade stopped the server, and not a user.
   if (change.phase === 'stopping') delete final.stopped;
   return {

@@ -10,7 +10,7 @@ import type { Run, Service, Volume } from '#model/core/generated.ts';
 import { initDirectory, type LoadRights, scriptFor } from '#plan/backups/dumps.ts';
 import { composeDataVolumeOf, isInHome, upgradedMountOf, withMount } from './compose-server.ts';
 import { dataVolumeOf, isOfDatabase, type Server, volumeNameOf } from './records.ts';
-import { marker } from '#model/databases/marker.ts';
+import { isUpgradeJobName, marker } from '#model/databases/marker.ts';
 import { replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 import { withoutUndefined } from '#model/core/json.ts';
 
@@ -175,7 +175,11 @@ export function planDatabaseUpgrade(
 export function upgradeOf(server: Service, services: readonly Service[]): Upgrade | undefined {
   const awaitedJobOf = ({ after }: Service): Service | undefined =>
     services.find(
-      (job) => job.metadata?.[marker] === 'upgrade' && job.stack === server.stack && after?.includes(job.name),
+      ({ metadata, name, stack }) =>
+        metadata?.[marker] === 'upgrade' &&
+        stack === server.stack &&
+        isUpgradeJobName(name, server.name) &&
+        after?.includes(name),
     );
   const load = awaitedJobOf(server);
   const dump = load && awaitedJobOf(load);

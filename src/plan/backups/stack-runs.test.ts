@@ -5,6 +5,7 @@ import { dayMs, timestamp } from '#model/core/time.ts';
 import { stackBackupActivity } from '#plan/activities/backups.ts';
 import { databaseJobOf } from '#plan/databases/records.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { historyOf } from '#plan/stacks/testing/history.ts';
 import { expiriesOf } from './expired.ts';
 import { newestWhole, partsOf, runOf, wholeBackupOf } from './stack-backups.ts';
 import { keptRuns } from './stack-retention.ts';
@@ -306,6 +307,21 @@ test('a stack whose only data is an attached database follows its schedule and i
     ['05', '04', '03'].map((hour) => [hour, true, 'schedule']),
   );
   assert.deepEqual(withOnlyDatabase({ backup: { enabled: false } }).backups(), []);
+});
+
+test('such a stack keeps its schedule while a deployment is under way or paused', () => {
+  for (const state of ['verifying', 'paused'] as const) {
+    const cluster = withOnlyDatabase();
+    const [{ status, version: _version, ...deployment } = assert.fail()] = historyOf({ status: { state } });
+    cluster.put('stack', { ...cluster.tables.stacks.get('shop')?.record, stack: 'shop', deployment: 1 }, 'shop');
+    cluster.put('deployment', deployment, 'shop', '1');
+    cluster.put('deployment-status', status ?? assert.fail(), 'shop', '1');
+    // Only the first backup waits for a deployment, and not for a paused one.
+    if (state === 'paused') cluster.delete(cluster.key('stack-backup', 'shop', cluster.newest().record.backup_id));
+
+    cluster.wait(hourS);
+    assert.equal(cluster.backups()[0]?.at.slice(11, 13), '01', state);
+  }
 });
 
 test('such a stack retries a failed run a few times, and requests none while its server is lost', () => {

@@ -157,7 +157,9 @@ export function keepOf(tables: ClusterTables, stack: string): EffectiveBackup['k
   return first && others.every((other) => sameJson(other, first)) ? first : backupSettingsOf({ stack }, tables).keep;
 }
 
+/** Checks whether a stack's deployment is under way. A paused one does not count, because it may wait without end. */
 export function isDeploying({ deploymentStatuses, deployments, stacks }: ClusterTables, stack: string): boolean {
   const number = String(stacks.get(stack)?.record.deployment);
-  return !!deployments.get(stack)?.has(number) && !hasOutcome(deploymentStatuses.get(stack)?.get(number)?.record);
+  const status = deploymentStatuses.get(stack)?.get(number)?.record;
+  return !!deployments.get(stack)?.has(number) && !hasOutcome(status) && status?.state !== 'paused';
 }

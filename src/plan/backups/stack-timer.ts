@@ -28,11 +28,13 @@ function planTimer(context: PlanContext, stack: string): void {
   const { nowMs, tables } = context.snapshot;
   const parts = partsOf(tables, stack);
   const hasOwnSlot = parts.some(({ service }) => tables.services.get(service)?.record.stack === stack);
-  if (parts.length === 0 || hasOwnSlot || isDeploying(tables, stack)) return;
+  if (parts.length === 0 || hasOwnSlot) return;
 
   const schedule = sharedScheduleOf(context, stack, consumerSettingsOf(tables, stack));
   const runs = runEntriesOf(tables, stack).map(({ record }) => record);
   if (!schedule || runs.some(({ ended_at: at }) => at === undefined)) return;
+  // The databases of a new stack may not exist yet.
+  if (runs.length === 0 && isDeploying(tables, stack)) return;
 
   const retryAt = dueMsOf(context.snapshot, schedule, runs);
   if (retryAt > nowMs) context.blocked.push({ key: context.key('stack', stack), ...explain('schedule'), retryAt });

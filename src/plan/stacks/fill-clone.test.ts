@@ -19,6 +19,8 @@ class CloningCluster extends RestoringCluster {
   /** Each order of a restore, when its agent first saw it. */
   readonly restores: VolumeOrder[] = [];
   statusUid = 'aaaaaaaa';
+  /** Of the clone. */
+  name = 'staging';
 
   constructor(services = [appOf('shop', 'web'), appOf('shop', 'db')]) {
     super(services);
@@ -50,20 +52,20 @@ class CloningCluster extends RestoringCluster {
   /** Writes what the first deployment of a clone does, and lets the controller work. */
   clone(services = [appOf('staging', 'web'), appOf('staging', 'db')], more: Partial<Stack['clone']> = {}): void {
     const clone = { of: 'shop', backup: run, awaits_data: true, ...more };
-    this.put('stack', { stack: 'staging', deployment: 1, clone }, 'staging');
+    this.put('stack', { stack: this.name, deployment: 1, clone }, this.name);
     for (const service of services) this.put('service', service);
 
     const since = timestamp(this.nowMs);
-    const status = { stack: 'staging', number: 1, uid: this.statusUid, started_at: since, since, uses_data: [] };
+    const status = { stack: this.name, number: 1, uid: this.statusUid, started_at: since, since, uses_data: [] };
     const author = { uid: 'aaaaaaaa', created_at: since, created_by: 'anna', roles: [{ role: 'operator' as const }] };
-    const deployment = { stack: 'staging', number: 1, ...author, origin: { type: 'clone' as const }, services: {} };
-    this.put('deployment', deployment, 'staging', '1');
-    this.put('deployment-status', { ...status, state: 'verifying', applied: true }, 'staging', '1');
+    const deployment = { stack: this.name, number: 1, ...author, origin: { type: 'clone' as const }, services: {} };
+    this.put('deployment', deployment, this.name, '1');
+    this.put('deployment-status', { ...status, state: 'verifying', applied: true }, this.name, '1');
     this.settle();
   }
 
   state(): Stack['clone'] {
-    return this.tables.stacks.get('staging')?.record.clone;
+    return this.tables.stacks.get(this.name)?.record.clone;
   }
 
   running(service: string): string[] {
@@ -227,4 +229,20 @@ test("the databases of a shared server are restored one by one into the clone's 
   ]);
   assert.equal(cluster.running('staging-web').length, 1);
   assert.deepEqual(cluster.restores, []);
+});
+
+test("if the backup lacks a shared server's database, a rehearsal gets no data, and another clone starts empty", () => {
+  const stateOf = (name: string, more: Partial<Stack['clone']>, image = 'postgres:17'): Stack['clone'] => {
+    const server = withData('main', { backup: { enabled: false } });
+    const web = appOf('shop', 'web', { databases: [{ server: 'main', env: 'URL' }] });
+    const cluster = new CloningCluster([web, { ...server, run: { ...server.run, image } }]);
+    cluster.name = name;
+    cluster.clone([appOf(name, 'web', { databases: [{ server: `${name}-main`, env: 'URL' }] })], more);
+    return cluster.state();
+  };
+
+  const rehearsal = { is_disposable: true, created_for: 'aaaaaaaa' };
+  assert.match(stateOf('shop-rehearsal', rehearsal)?.problem ?? '', /lacks the database app_shop_web of main/);
+  assert.deepEqual(stateOf('shop-rehearsal', rehearsal, 'redis:8'), { of: 'shop', backup: run, ...rehearsal });
+  assert.deepEqual(stateOf('staging', {}), { of: 'shop', backup: run });
 });

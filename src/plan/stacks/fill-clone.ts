@@ -18,6 +18,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { hasEnded, newMove, slotName } from '#plan/volumes/move-record.ts';
 import { cloneNamesOf } from './clones.ts';
 import { servicesIn } from './deployment-records.ts';
+import { needsDataOf } from './rehearsal.ts';
 
 type Progress = 'done' | 'waiting' | { problem: string };
 
@@ -62,7 +63,25 @@ function fill(context: PlanContext, entry: Entry<Stack>): Progress {
   if (!hasAllServices(tables, entry.record)) return 'waiting';
 
   const filling = { context, entry, backup, pairs: pairsOf(tables, stack, backup) };
-  return combine([restoreVolumes(filling), restoreDatabases(filling)]);
+  const problem = whyNotRehearsable(filling);
+  return problem === undefined ? combine([restoreVolumes(filling), restoreDatabases(filling)]) : { problem };
+}
+
+/**
+ * Returns why the clone of a rehearsal would have an empty database, on which each migration passes. The rehearsal
+ * cannot check that itself if its author has only a role for the stack, which hides a shared server.
+ */
+function whyNotRehearsable({ backup, context, entry, pairs }: Filling): string | undefined {
+  const { is_disposable: isDisposable, pull_request: pullRequest } = entry.record.clone ?? {};
+  if (!isDisposable || pullRequest !== undefined) return undefined;
+
+  const unsaved = pairs
+    .flatMap(({ original }) => requestedDatabasesOf(original))
+    .filter(({ server }) => needsDataOf(context.snapshot.tables, server))
+    .find(
+      ({ name, server }) => !backup.parts.some((part) => part.service === server && part.databases?.includes(name)),
+    );
+  return unsaved && `the stack's backup lacks the database ${sqlNameOf(unsaved)} of ${unsaved.server}`;
 }
 
 /** Checks whether the current deployment has written its records. An earlier clone of this name may have left a status. */

@@ -34,13 +34,19 @@ export function keepsRehearsal({ clone }: Stack, latest: KeptDeployment | undefi
   return state === 'failed' && Math.abs(nowMs - (parseTimestamp(since) ?? 0)) < failedRehearsalStaysMs;
 }
 
+/** Checks whether a rehearsal needs the stack's databases of a server of `db create`. Redis is mostly a cache. */
+export function needsDataOf({ services, volumes }: ClusterTables, server: string): boolean {
+  return !!volumes.get(server)?.size && kindOfImage(services.get(server)?.record.run) !== 'redis';
+}
+
 /**
  * Names the database servers of a deployment that have data, but would be empty in its clone: a migration always passes
  * there. Redis does not count, because it is mostly a cache.
  */
 export function unsavedDatabases(tables: ClusterTables, { services, stack }: KeptDeployment): string[] {
   const stored = [...tables.services.values()].flatMap(({ record }) => (record.stack === stack ? record : []));
-  const attached = stored.flatMap(requestedDatabasesOf).map(({ server }) => server);
+  const servers = stored.flatMap(requestedDatabasesOf).map(({ server }) => server);
+  const attached = servers.filter((server) => needsDataOf(tables, server));
   const own = [...servicesIn(services).values()].filter(({ run }) => (kindOfImage(run) ?? 'redis') !== 'redis');
   const saved = partsOf(tables, stack).map(({ service }) => service);
   return [...new Set([...own.map(({ name }) => name), ...attached])].filter(

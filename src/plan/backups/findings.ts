@@ -8,11 +8,10 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { damageFindings } from './damage.ts';
-import { isFrequent } from './frequent.ts';
 import { missingFindings } from './missing-databases.ts';
 import type { Snapshot } from './retention.ts';
 import { secondWriterFindings } from './second-writer.ts';
-import { backupSettingsOf } from './settings.ts';
+import { slotSettingsOf } from './stack-schedule.ts';
 
 /** An attempt may wait for those of its stack, for a rollout, or for a node that reboots. */
 const graceMs = 3_600_000;
@@ -132,10 +131,9 @@ export function backupEvents({ action, tables }: { action: ClusterAction; tables
   if (!after || !before || task === undefined || after[task] === before[task]) return [];
   const slot = `${after.service}/${after.slot}`;
   const problem = after[task]?.problem;
-  const { schedule } = backupSettingsOf(tables.services.get(after.service)?.record ?? {}, tables);
   const isRoutine = problem === undefined && before.backup?.problem === undefined && !attempt?.requests?.length;
   // An event each minute would displace those that matter.
-  if (task === 'backup' && isRoutine && isFrequent(schedule)) return [];
+  if (task === 'backup' && isRoutine && slotSettingsOf(tables, after.service).isFrequent) return [];
 
   const order = tables.orders.get(before.node_id)?.get(attempt?.order_id ?? '')?.record;
   const snapshot = attempt?.snapshot ?? order?.snapshot ?? order?.status?.snapshot?.id ?? '';

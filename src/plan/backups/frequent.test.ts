@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { databaseJobOf } from '#plan/databases/records.ts';
 import { isFrequent, withFrequentDefaults } from './frequent.ts';
 import { spreadOf } from './stack-backups.ts';
-import { frequentCluster, shopService, type StackCluster } from './testing/stack-cluster.ts';
+import { frequentCluster, serverNamed, shopService, type StackCluster } from './testing/stack-cluster.ts';
 
 function waitMinutes(cluster: StackCluster, minutes: number): void {
   for (let minute = 0; minute < minutes; minute++) cluster.wait(60);
@@ -56,6 +57,34 @@ test('backups of each minute keep one of each hour, are pruned in batches, and a
   cluster.wait(86_400);
   waitMinutes(cluster, 3);
   assert.equal(work.verify, 1);
+});
+
+test('a shared server that a stack saves each minute is also pruned in batches, and verified daily beside its backups', () => {
+  const server = serverNamed('main');
+  const web = shopService('web', { databases: [{ server: 'main', env: 'URL' }] });
+  const cluster = frequentCluster([
+    server.service,
+    web,
+    databaseJobOf(server, { server: 'main', stack: 'shop', name: 'web' }),
+  ]);
+  const work = { verify: 0, prune: 0 };
+  cluster.ends = ({ app, forget = [], task }) => {
+    if (app?.service === 'main' && task === 'verify') work.verify++;
+    if (app?.service === 'main' && forget.length > 0) work.prune++;
+    return 'done';
+  };
+  waitMinutes(cluster, 40);
+  assert.deepEqual(work, { verify: 0, prune: 1 });
+
+  cluster.ends = ({ task }) => (task === 'verify' ? undefined : 'done');
+  cluster.wait(86_400);
+  waitMinutes(cluster, 5);
+  assert.ok(cluster.newest().isComplete && cluster.nowMs - Date.parse(cluster.newest().at) <= 60_000);
+
+  cluster.ends = () => 'done';
+  waitMinutes(cluster, 1);
+  const verified = cluster.backups().find(({ parts }) => parts.every(({ snapshot }) => snapshot?.readable_at));
+  assert.ok(cluster.nowMs - Date.parse(verified?.at ?? '') < 2 * 86_400_000 && verified?.parts.length === 2);
 });
 
 test('the daily verification checks all parts of one backup, although newer ones are made meanwhile', () => {

@@ -7,6 +7,9 @@ import { isRemote } from './repository.ts';
 
 const defaultKeep = { last: 3, daily: 7, weekly: 4, monthly: 6 };
 
+/** The default schedule for verifications of frequent backups. */
+export const frequentVerifyCron = '@daily';
+
 /** With the default retention, a repository then stays below the 100 snapshots that an agent lists. */
 const prunedAtOnce = 20;
 
@@ -20,11 +23,8 @@ export function isFrequent(schedule: Pick<Schedule, 'cron'> | undefined): boolea
 }
 
 /** Checks whether scheduled verifications run beside the backups. In a directory, restic's locks prevent that. */
-export function verifiesBeside(settings: {
-  schedule: Schedule | undefined;
-  target: BackupTarget | undefined;
-}): boolean {
-  return isFrequent(settings.schedule) && settings.target !== undefined && isRemote(settings.target);
+export function verifiesBeside(settings: { isFrequent: boolean; target: BackupTarget | undefined }): boolean {
+  return settings.isFrequent && settings.target !== undefined && isRemote(settings.target);
 }
 
 /** Returns the retention and the schedule of verifications, with the defaults that suit the schedule of backups. */
@@ -33,10 +33,10 @@ export function withFrequentDefaults({ keep, schedule = '', verify }: BackupSett
   verify: string | undefined;
 } {
   if (!isFrequent({ cron: schedule })) return { keep: keep ?? defaultKeep, verify };
-  return { keep: { hourly: 24, ...(keep ?? { ...defaultKeep, last: 10 }) }, verify: verify ?? '@daily' };
+  return { keep: { hourly: 24, ...(keep ?? { ...defaultKeep, last: 10 }) }, verify: verify ?? frequentVerifyCron };
 }
 
 /** Returns the expired backups that are deleted now. A prune costs more than a small backup, so frequent ones wait. */
-export function dueForDeletion(schedule: Schedule | undefined, expired: string[]): string[] {
-  return isFrequent(schedule) && expired.length < prunedAtOnce ? [] : expired;
+export function dueForDeletion(settings: { isFrequent: boolean }, expired: string[]): string[] {
+  return settings.isFrequent && expired.length < prunedAtOnce ? [] : expired;
 }

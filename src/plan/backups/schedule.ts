@@ -36,7 +36,7 @@ import {
   whyNotLoaded,
 } from './slot-data.ts';
 import { hasStackBackups, type Part, partToVerify, runOf } from './stack-backups.ts';
-import { leaveToStack, maxIncompleteRetries, runsByWaitingSlot } from './stack-schedule.ts';
+import { leaveToStack, maxIncompleteRetries, runsByWaitingSlot, slotSettingsOf } from './stack-schedule.ts';
 import { timeoutStartMs, trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 type Task = BackupRequest['task'];
@@ -119,7 +119,7 @@ function slotsToBackUp(context: PlanContext): Map<string, Subject> {
   for (const name of names.sort()) {
     const service = tables.services.get(name)?.record;
     if (!service || service.kind === 'job') continue;
-    const settings = backupSettingsOf(service, tables);
+    const settings = slotSettingsOf(tables, name);
     for (const { record: volume } of [...(tables.volumes.get(name)?.values() ?? [])].sort(byKey))
       if (sourcesOf(tables, { service, volume }).length > 0)
         subjects.set(context.key('backup', name, volume.slot), { service, volume, settings });
@@ -191,7 +191,7 @@ function planSlot(
     if (atMs > nowMs) context.blocked.push({ key, ...explain('schedule'), retryAt: atMs });
   const due = nextAttempts.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
   // A frequent backup is almost always due, so its verification comes first.
-  if (isFrequent(subject.settings.schedule) && due.at(-1)?.task === 'verify') due.reverse();
+  if (subject.settings.isFrequent && due.at(-1)?.task === 'verify') due.reverse();
 
   const stored = { key, expect: entry?.modRevision ?? 0, record };
   if (due[0]?.task === 'verify' && verifiesBeside(subject.settings) && hasStackBackups(tables)) {
@@ -210,7 +210,7 @@ function planSlot(
   const [oldestRequest] = requests;
   const scheduled = due.map(({ task }) => ({
     task,
-    snapshot: task === 'verify' && isFrequent(subject.settings.schedule) ? partToVerify(tables, record) : undefined,
+    snapshot: task === 'verify' && subject.settings.isFrequent ? partToVerify(tables, record) : undefined,
   }));
   const candidates = oldestRequest ? [oldestRequest] : scheduled;
   let obstacle: string | undefined;
@@ -536,7 +536,7 @@ function planStart(
   const times = { newestMs: nowMs, trustedMs: trustedNowMs(context.snapshot) };
   const idsToDelete = (): string[] => {
     const withNewBackup = { ...record, snapshots: withLastOf(record, volumes) };
-    return dueForDeletion(subject.settings.schedule, expiringWith(tables, subject, withNewBackup, target, times));
+    return dueForDeletion(subject.settings, expiringWith(tables, subject, withNewBackup, target, times));
   };
 
   const order: VolumeOrder = {

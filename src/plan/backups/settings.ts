@@ -7,7 +7,7 @@ import type { BackupSettings, BackupTarget, ClusterMeta, Service, Stack } from '
 import type { ClusterTables, Schedule } from '#plan/core/cluster/snapshot.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
-import { withFrequentDefaults } from './frequent.ts';
+import { isFrequent, withFrequentDefaults } from './frequent.ts';
 import { isRemote } from './repository.ts';
 
 /** What the settings depend on, besides the service. */
@@ -22,6 +22,8 @@ export interface EffectiveBackup {
   isEnabled: boolean;
   /** Undefined if only requests start backups, or the cluster has no target. */
   schedule: Schedule | undefined;
+  /** It gets several scheduled backups in an hour. */
+  isFrequent: boolean;
   /** Undefined: after each backup. */
   verify: Schedule | undefined;
   /** The name that the settings give. */
@@ -81,10 +83,12 @@ export function backupSettingsOf(
   // The default target is the oldest remote one. Directories come last, because they are lost with their machine.
   const rankOf = (target: BackupTarget): string => `${isRemote(target) ? 0 : 1} ${target.created_at} ${target.name}`;
   targets.sort((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1));
+  const scheduled = enabled && (targetName ?? targets[0]) ? { cron: schedule, time_zone } : undefined;
 
   return {
     isEnabled: enabled,
-    schedule: enabled && (targetName ?? targets[0]) ? { cron: schedule, time_zone } : undefined,
+    schedule: scheduled,
+    isFrequent: isFrequent(scheduled),
     verify: verify === undefined ? undefined : { cron: verify, time_zone },
     targetName,
     target: targets.find(({ name }) => name === (targetName ?? name)),

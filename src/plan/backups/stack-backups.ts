@@ -179,7 +179,9 @@ function isUpTo(snapshot: Snapshot, limit: string | undefined): boolean {
  * undefined if the slot has verified that part, or has none.
  */
 export function partToVerify(tables: ClusterTables, record: Backup): string | undefined {
-  const { service, slot, stack = '', verify_due_at: dueAt = '' } = record;
+  const { service, slot, snapshots, verify_due_at: dueAt = '' } = record;
+  // A server is saved by the runs of other stacks.
+  const [stack = ''] = snapshots.find(({ found_at: foundAt, run }) => run && !foundAt)?.run?.split('/') ?? [];
   const checked = new Set(
     entriesOf(tables.orders).map(({ record: order }) => order.task === 'verify' && order.snapshot),
   );

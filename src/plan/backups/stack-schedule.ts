@@ -2,15 +2,16 @@
 // Guarantees: a scheduled run starts only for a slot that is due and can be saved, and stops an app only if that is due
 // too. A slot is saved alone if it would otherwise wait for long.
 import { sha256Hex } from '#model/core/digest.ts';
-import type { Backup, StackBackup } from '#model/core/generated.ts';
+import type { Backup, Service, StackBackup } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { marker } from '#model/databases/marker.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
 import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
-import { isFrequent, verifiesBeside } from './frequent.ts';
+import { frequentVerifyCron, verifiesBeside } from './frequent.ts';
 import { backupSettingsOf, type EffectiveBackup } from './settings.ts';
 import type { Subject } from './slot-data.ts';
 import {
@@ -75,7 +76,7 @@ export function leaveToStack(context: PlanContext, { service: { stack }, setting
     return isDue && obstacle === undefined && verify?.problem === undefined;
   };
   const others = slots.filter(({ service, slot }) => service !== record.service || String(slot) !== record.slot);
-  if (isFrequent(settings.schedule) && !verifiesBeside(settings) && others.some(awaitsVerification)) return true;
+  if (settings.isFrequent && !verifiesBeside(settings) && others.some(awaitsVerification)) return true;
 
   const stopsEarly = ({ backup, service, settings: { stops }, slot }: OwnSlot): boolean => {
     const isThisSlot = service === record.service && String(slot) === record.slot;
@@ -145,6 +146,22 @@ export function consumerSettingsOf(tables: ClusterTables, stack: string): Effect
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .map((service) => backupSettingsOf(service, tables))
     .filter(({ isEnabled }) => isEnabled);
+}
+
+/** Returns the backup settings for the slots of a service. A server is saved as often as the stacks of its databases. */
+export function slotSettingsOf(tables: ClusterTables, name: string): EffectiveBackup {
+  const service: Partial<Service> = tables.services.get(name)?.record ?? {};
+  const settings = backupSettingsOf(service, tables);
+  if (service.metadata?.[marker] !== 'server') return settings;
+
+  // The jobs of its databases count, because a deployer can name any server in its own services.
+  const stacks = servicesOf(tables, service.stack).flatMap(({ metadata }) => {
+    const [server, stack] = metadata?.[marker]?.split('/') ?? [];
+    return server === name && stack !== undefined ? stack : [];
+  });
+  const consumers = [...new Set(stacks)].flatMap((stack) => consumerSettingsOf(tables, stack));
+  if (!consumers.some(({ isFrequent }) => isFrequent)) return settings;
+  return { ...settings, isFrequent: true, verify: settings.verify ?? { cron: frequentVerifyCron, time_zone: 'UTC' } };
 }
 
 /**

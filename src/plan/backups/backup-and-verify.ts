@@ -20,7 +20,7 @@ import { type RequestResult, resultWrites } from './requests.ts';
 import { hasForeignBackup } from './second-writer.ts';
 import { assignmentOf, isMoving } from './slot-data.ts';
 import { isCompleteWithout } from './stack-backups.ts';
-import { runsByWaitingSlot } from './stack-schedule.ts';
+import { runsByWaitingSlot, slotSettingsOf } from './stack-schedule.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 const hourMs = 3_600_000;
@@ -170,8 +170,8 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
       forget: hasSecondWriter ? [] : idsToDelete,
       since: now,
     };
-  if (record.verify) {
-    // The check of a new backup does not wait for the pause after an earlier failure.
+  if (record.verify && !slotSettingsOf(tables, record.service).isFrequent) {
+    // The check of a new backup does not wait for the pause after an earlier failure. With frequent ones, it must.
     const { failures: _failures, ...verify } = record.verify;
     record.verify = verify;
   }

@@ -87,6 +87,19 @@ test('a shared server that a stack saves each minute is also pruned in batches, 
   assert.ok(cluster.nowMs - Date.parse(verified?.at ?? '') < 2 * 86_400_000 && verified?.parts.length === 2);
 });
 
+test('a verification that keeps failing is not repeated for each frequent backup', () => {
+  const cluster = frequentCluster([shopService('db')]);
+  let verifications = 0;
+  cluster.ends = ({ task }) => {
+    if (task !== 'verify') return 'done';
+    verifications++;
+    return 'failed';
+  };
+  cluster.wait(86_400);
+  waitMinutes(cluster, 40);
+  assert.equal(verifications, 6);
+});
+
 test('the daily verification checks all parts of one backup, although newer ones are made meanwhile', () => {
   const cluster = frequentCluster(['db', 'files', 'web'].map((name) => shopService(name)));
   waitMinutes(cluster, 1);

@@ -50,6 +50,9 @@ export const deploymentPatienceMs = 15_000;
 /** The pause before a damaged backup is replaced, so that a target that damages each one causes no endless series. */
 const afterDamageMs = 600_000;
 
+/** The pause before the backup for a clone is verified. That is a second restore, which would slow the clone's own. */
+const afterCloneMs = 600_000;
+
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
 /** Plans all backups: advances the running attempts, starts those that are due, and cleans up requests and orders. */
@@ -354,12 +357,21 @@ function verifyDueAt(
   const isInherited = newest?.repository !== undefined;
   if (!newest || isInherited || isDamaged(record, newest)) return undefined;
 
-  const madeAt = isInFuture(context, newest.at) ? dueNow(context, before?.verify_due_at) : newest.at;
+  const firstAt = isInFuture(context, newest.at)
+    ? dueNow(context, before?.verify_due_at)
+    : firstVerificationAt(context.snapshot.tables, newest);
   // Without a schedule, each backup is verified once.
-  if (!settings.verify) return newest.readable_at === undefined ? madeAt : undefined;
+  if (!settings.verify) return newest.readable_at === undefined ? firstAt : undefined;
 
   const verifiedAt = record.snapshots.flatMap(({ readable_at: at }) => (at && !isInFuture(context, at) ? at : []));
-  return nextRun(context, before, settings.verify, verifiedAt.sort().at(-1)) ?? madeAt;
+  return nextRun(context, before, settings.verify, verifiedAt.sort().at(-1)) ?? firstAt;
+}
+
+/** Returns when a backup is verified if no schedule decides that. */
+function firstVerificationAt({ stackBackups }: ClusterTables, { at, run = '' }: Snapshot): string {
+  const [stack = '', id = ''] = run.split('/');
+  const isForClone = stackBackups.get(stack)?.get(id)?.record.trigger === 'clone';
+  return isForClone ? timestamp((parseTimestamp(at) ?? 0) + afterCloneMs) : at;
 }
 
 /**

@@ -410,3 +410,18 @@ test('an operator can delete the old backups of the volumes of a deleted stack, 
   const [, ...earlier] = cluster.snapshotsOf('shop-db').map(({ id }) => id);
   assert.deepEqual([expired(), earlier.length], [earlier, 2]);
 });
+
+test('the backup for a clone is verified only after the clone has had time to restore it', () => {
+  const cluster = new StackCluster();
+  cluster.put('stack', { stack: 'shop', backup: { enabled: false } }, 'shop');
+  const isVerified = (): boolean => cluster.snapshotsOf('shop-web')[0]?.readable_at !== undefined;
+
+  cluster.backUp({ trigger: 'clone' });
+  cluster.wait(60);
+  assert.equal(isVerified(), false);
+  cluster.wait(600);
+  assert.equal(isVerified(), true);
+
+  cluster.backUp();
+  assert.equal(isVerified(), true);
+});

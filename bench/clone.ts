@@ -3,12 +3,16 @@ import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts'
 import { containerOf } from '#e2e/machines/databases.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
-import type { Figure } from '#bench/harness/report.ts';
+import { type Figure, median } from '#bench/harness/report.ts';
+
+type Round = Record<'backupAndRestoreS' | 'restoreS' | 'cloneS' | 'fromBackupS', number>;
+
+const rounds = 3;
 
 const compose = {
   services: { web: { image: busyboxImage, expose: [8080], volumes: ['data:/data'] } },
   volumes: { data: {} },
-  // So the clone's backup is the first, as that of restic is.
+  // Otherwise a scheduled backup would save the files before the clone does.
   'x-photoncloud': { backup: { enabled: false } },
 };
 
@@ -27,24 +31,48 @@ export async function clone(): Promise<Figure[]> {
 async function measure({ first }: InstalledCluster): Promise<Figure[]> {
   await first.write('/srv/shop/compose.yaml', JSON.stringify(compose));
   await first.must(`photoncloud-ctl stack deploy shop -f /srv/shop/compose.yaml
-    docker exec ${containerOf('shop-web')} sh -ec '${fill}'
     mkdir /srv/backups; photoncloud-ctl backup target add near /srv/backups`);
 
-  const data = "$(docker volume inspect --format '{{.Mountpoint}}' shop_data)";
-  const backupS = await secondsOf(first, `${restic} init; ${restic} backup ${data}`);
-  const restoreS = await secondsOf(first, `${restic} restore latest --target /srv/copy; sync -f /srv/copy`);
-  await first.must('rm -r /srv/by-hand /srv/copy');
+  const results: Round[] = [];
+  while (results.length < rounds) results.push(await measureRound(first));
 
-  const nowS = await secondsOf(first, 'photoncloud-ctl stack clone shop staging >/tmp/cloned 2>&1');
-  const [, id] = /the backup shop\/(\w+)/.exec(await first.read('/tmp/cloned')) ?? [];
-  await first.must('photoncloud-ctl stack delete staging --yes');
-  const earlierS = await secondsOf(first, `photoncloud-ctl stack clone shop staging --backup ${id}`);
-
+  const medianOf = (name: keyof Round): number => median(results.map((result) => result[name]));
   const common = { unit: 's', compared: 'ratio', target: { at_most: 1.5 } } as const;
   return [
-    { name: 'clone of 1 GB', value: nowS, peer: 'restic backup and restore', peerValue: backupS + restoreS, ...common },
-    { name: 'clone of 1 GB from a backup', value: earlierS, peer: 'restic restore', peerValue: restoreS, ...common },
+    {
+      name: 'clone of 1 GB',
+      value: medianOf('cloneS'),
+      peer: 'restic backup and restore',
+      peerValue: medianOf('backupAndRestoreS'),
+      ...common,
+    },
+    {
+      name: 'clone of 1 GB from a backup',
+      value: medianOf('fromBackupS'),
+      peer: 'restic restore',
+      peerValue: medianOf('restoreS'),
+      ...common,
+    },
   ];
+}
+
+/** Replaces all files, so that each backup saves 1 GB, and copies them with restic and by a clone. */
+async function measureRound(machine: Machine): Promise<Round> {
+  await machine.must(`docker exec ${containerOf('shop-web')} sh -ec '${fill}'`);
+
+  const data = "$(docker volume inspect --format '{{.Mountpoint}}' shop_data)";
+  await machine.must(`${restic} init`);
+  const backupS = await secondsOf(machine, `${restic} backup ${data}`);
+  const restoreS = await secondsOf(machine, `${restic} restore latest --target /srv/copy; sync -f /srv/copy`);
+  await machine.must('rm -r /srv/by-hand /srv/copy');
+
+  const cloneS = await secondsOf(machine, 'photoncloud-ctl stack clone shop staging >/tmp/cloned 2>&1');
+  const [, id] = /the backup shop\/(\w+)/.exec(await machine.read('/tmp/cloned')) ?? [];
+  await machine.must('photoncloud-ctl stack delete staging --yes');
+  const fromBackupS = await secondsOf(machine, `photoncloud-ctl stack clone shop staging --backup ${id}`);
+  await machine.must('photoncloud-ctl stack delete staging --yes');
+
+  return { backupAndRestoreS: backupS + restoreS, restoreS, cloneS, fromBackupS };
 }
 
 async function secondsOf(machine: Machine, script: string): Promise<number> {

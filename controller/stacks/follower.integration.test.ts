@@ -479,6 +479,24 @@ test("the problem of a failed build has the error from its log, but only for the
   assert.match(await messageFor({ role: 'deployer' }), /its build has failed$/);
 });
 
+test("the duration of a commit's deployment includes its build, even if another leader has continued that", async (t) => {
+  const { admin, agents, attemptOf, clock, git, lead, open, status, until } = await bed(t);
+  await open();
+  await clock.advance(3_600_000);
+  const builder = agents.nodes['n1'] ?? assert.fail();
+  builder.buildFailure = new PhotonError('engine_unreachable', 'Docker is starting');
+  const commit = git.push(url, { 'compose.yaml': 'services: { web: { build: . } }', Dockerfile: 'FROM scratch' });
+  await until(async () => (await status())?.attempt?.retry);
+  await clock.advance(120_000);
+  await lead();
+  delete builder.buildFailure;
+  await attemptOf(commit);
+
+  const [{ duration_s: seconds = 0, summary } = assert.fail()] = await ops.stackHistory(admin, { stack });
+  assert.ok(seconds >= 120 && seconds < 3600, `it took ${seconds} s`);
+  assert.match(summary, /^succeeded in \d+m/);
+});
+
 test('a build that reaches no registry ends the wait with its cause, and is retried', async (t) => {
   const { admin, agents, attemptOf, described, git, notes, open, status, until } = await bed(t);
   await open();

@@ -168,7 +168,7 @@ test('Redeploy replaces all containers, also with host access, and shows its log
     await deployment(number).getByRole('log').getByText(line).first().waitFor();
     await deployment(number).getByText('Succeeded', { exact: true }).waitFor();
     await deployment(number)
-      .getByText(/rollout took \d+/)
+      .getByText(/took \d+/)
       .waitFor();
     if (name === 'gitea') await look('deployment log');
 

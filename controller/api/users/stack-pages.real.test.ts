@@ -373,7 +373,7 @@ test('a repository is connected with its deploy key and a variable, shows its bu
 test('a failed build replaces the latest deployment in the summary, and stays listed after the next commit', async () => {
   await visit('/stacks/blog');
   const latest = page.getByRole('region', { name: 'Latest deployment' });
-  await latest.getByText('rollout took').waitFor();
+  await latest.getByText(/took \d+/).waitFor();
   await act(page, 'Resume');
   const { source } = await stored<Stack>('stack', 'blog');
   const since = '2099-01-01T00:00:00Z';

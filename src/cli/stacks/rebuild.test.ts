@@ -52,6 +52,17 @@ test('stack deploy builds without --build if a build argument has changed, and o
   assert.doesNotMatch(await deploy(), /building/);
 });
 
+test('only a deployment that builds on this machine has the start of its build', async (t) => {
+  const { context, deploy, write } = await builtLocally(t);
+  write({ '.env': 'COLOR=blue' });
+  await deploy();
+  const history = await context.ops.stackHistory({ stack: 'shop' });
+  assert.deepEqual(
+    history.map(({ origin }) => origin.started_at !== undefined),
+    [false, true],
+  );
+});
+
 test('set-env of a build argument names the command that builds, and no edit deploys the previous image', async (t) => {
   const { deploy, image, stack } = await builtLocally(t);
   assert.doesNotMatch(await expect(stack(['env set', 'COLOR'], input('blue')), 0), /not deployed/);

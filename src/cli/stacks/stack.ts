@@ -5,6 +5,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { advise, commandFor } from '#model/core/advice.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import {
@@ -145,6 +146,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
         const directories = localDirectories(env);
         return withNeededBuild(context, env, build, async (docker, withBuild) => {
           const variables = await confirmedVariables(context, flags, env, stack);
+          const buildStart = withBuild && { started_at: timestamp(context.clock.now()) };
           const bundle = await collectBundle(
             flags,
             env,
@@ -153,7 +155,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
             variables,
           );
           const directory = dirname(resolve(bundle.directory, bundle.names[0] ?? ''));
-          const origin = { type: 'files', machine: hostname(), directory } as const;
+          const origin = { type: 'files', machine: hostname(), directory, ...buildStart } as const;
           const input = {
             stack,
             origin,

@@ -3579,7 +3579,7 @@ export interface DeploymentStatus {
     | 'superseded'
     | 'cancelled';
   /**
-   * When the controller began.
+   * When the controller began, or else the earlier `origin.started_at` of the deployment.
    */
   started_at: Timestamp;
   /**
@@ -3983,6 +3983,10 @@ export interface DeploymentOrigin {
    * The subject of the commit, or the names of the changed files, variables or domains.
    */
   subject?: string;
+  /**
+   * When its commit was found, or its build began.
+   */
+  started_at?: Timestamp;
   /**
    * Name of the template.
    */
@@ -7420,6 +7424,10 @@ export interface CommitAttempt {
    * When it got this state.
    */
   since: Timestamp;
+  /**
+   * When the controller found the commit.
+   */
+  started_at?: Timestamp;
   /**
    * Why it has failed, or waits.
    */

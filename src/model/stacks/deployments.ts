@@ -1,7 +1,7 @@
 // The states of a deployment, and its words for users.
 import { bytesText } from '#model/core/bytes.ts';
 import { age } from '#model/core/duration.ts';
-import type { Deployment, DeploymentStatus } from '#model/core/generated.ts';
+import type { Deployment, DeploymentOrigin, DeploymentStatus } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 type DeploymentState = DeploymentStatus['state'];
@@ -57,18 +57,25 @@ const maxTextLength = 1000;
 
 /** Returns the status of a deployment in its next state, without what only the previous state needed. */
 export function statusAfter(
-  { number, stack, status, uid }: Pick<KeptDeployment, 'number' | 'stack' | 'status' | 'uid'>,
+  {
+    number,
+    origin,
+    stack,
+    status,
+    uid,
+  }: Pick<KeptDeployment, 'number' | 'stack' | 'status' | 'uid'> & { origin?: DeploymentOrigin },
   change: StatusChange,
   nowMs: number,
 ): DeploymentStatus {
   const since = timestamp(nowMs);
+  const startMs = Math.min(nowMs, parseTimestamp(origin?.started_at ?? '') ?? nowMs);
   const {
     message: _message,
     progress_at: _progressAt,
     pulled: _pulled,
     pulls: _pulls,
     ...lastingFields
-  } = status ?? { stack, number, uid, started_at: since };
+  } = status ?? { stack, number, uid, started_at: timestamp(startMs) };
   const next: DeploymentStatus = { ...lastingFields, ...change, since };
   const truncate = (text: string): string => text.slice(0, maxTextLength).toWellFormed();
 
@@ -94,7 +101,7 @@ export function isRolledOut({ is_written: isWritten = false, status }: KeptDeplo
   return isWritten || (status?.applied === true && status.state !== 'rolling_back');
 }
 
-/** Returns how long a deployment took, in ms; undefined until it has ended, or if that was not recorded. */
+/** Returns how long a deployment took with its build, in ms; undefined until it has ended, or if that was not recorded. */
 export function durationOf(status: DeploymentStatus | undefined): number | undefined {
   if (!status || !hasOutcome(status) || status.uid === convertedUid) return undefined;
   return Math.max(0, (parseTimestamp(status.since) ?? 0) - (parseTimestamp(status.started_at) ?? 0));

@@ -1,7 +1,7 @@
 // Deploys one commit of the repository that a stack follows, for the controller and for an operator's approval.
 import { withRoutes } from '#compose/added-routes.ts';
 import { type GeneratedApp, isWebApp } from '#compose/generate/app.ts';
-import type { GitSource, Stack } from '#model/core/generated.ts';
+import type { DeploymentOrigin, GitSource, Stack } from '#model/core/generated.ts';
 import { gitSecret, type SecretId } from '#model/secrets/secrets.ts';
 import type { GitRemote } from '#model/stacks/git.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -91,7 +91,16 @@ export async function* deployCommit(
   const built = await buildProject(context, { stack, source: remote, project, variables });
   const bundle = withRoutes(built.bundle, git.routes ?? []);
   const basis = yield* basisOfCommit(context, record, git, built.app);
-  const origin = { type: 'commit', commit, author: project.author, subject: plainText(project.subject, 200) } as const;
+  const origin: DeploymentOrigin = {
+    type: 'commit',
+    commit,
+    author: project.author,
+    subject: plainText(project.subject, 200),
+  };
+  // A retry, another leader and an approval all continue the same attempt.
+  const attempt = (await readRecord(context, 'stack-status', [stack]))?.attempt;
+  if (attempt?.commit === commit && attempt.started_at !== undefined) origin.started_at = attempt.started_at;
+
   const input = {
     ...consent,
     stack,

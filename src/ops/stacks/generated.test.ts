@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { VolumeArchive } from '#api/agent-protocol.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
-import { collect, opContext, putAs } from '#ops/testing/context.ts';
+import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 import { connectStack } from './following.ts';
@@ -27,7 +30,7 @@ async function bed(imagePorts: number[]) {
     await collect(deployGenerated(context, { stack: 'shop', image: 'app:1', ...input }));
     return ((await stackRecord())?.overrides?.['shop-app']?.routes ?? []).map(({ host }) => host);
   };
-  return { context, deploy, git, stackRecord };
+  return { agents, context, deploy, git, stackRecord };
 }
 
 test('a new web app gets a name below the base domain, unless the user gives another one or none', async () => {
@@ -37,6 +40,23 @@ test('a new web app gets a name below the base domain, unless the user gives ano
   const { deploy } = await bed([80]);
   assert.deepEqual(await deploy({ hosts: [{ host: 'shop.example.org' }] }), ['shop.example.org']);
   assert.deepEqual(await deploy({ image: 'app:2' }), ['shop.example.org']);
+});
+
+test('the deployment of a directory has the start of its build, and that of an image has none', async (t) => {
+  const { agents, context, deploy } = await bed([80]);
+  const originOf = async (number: string) => (await readRecord(context, 'deployment', ['shop', number]))?.origin;
+  await deploy();
+  assert.deepEqual(await originOf('1'), { type: 'files' });
+
+  const start = timestamp(context.clock.now());
+  t.mock.method(agents, 'sendArchive', async (_node: string, { sha256 }: VolumeArchive) => {
+    await context.clock.sleep(5000);
+    const images = [`sha256:${sha256Hex(`shop localhost/shop-app:latest ${sha256}`)}`];
+    await putAs(context, keyOf('demo', 'node', 'n1'), { ...(await readRecord(context, 'node', ['n1'])), images });
+    return [];
+  });
+  await settle(context, deploy({ image: undefined, files: { 'index.html': { base64: '' } } }));
+  assert.deepEqual(await originOf('2'), { type: 'files', started_at: start });
 });
 
 test('an image that may be a data store gets no name, but the command for it', async () => {

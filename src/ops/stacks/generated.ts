@@ -7,6 +7,8 @@ import { type GeneratedApp, isWebApp } from '#compose/generate/app.ts';
 import { imageReference } from '#model/apps/startable.ts';
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { DeploymentOrigin } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { decidingFiles, djangoSettingsPathOf, staysLocal } from '#model/stacks/app-files.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
@@ -59,7 +61,9 @@ export async function* deployGenerated(
   const { stack } = input;
 
   let built: { bundle: ComposeBundle; app?: GeneratedApp | undefined } = project;
+  const origin: DeploymentOrigin = { type: 'files', ...input.origin };
   if (project.builds.length > 0) {
+    origin.started_at = timestamp(context.clock.now());
     const source = await uploadOf(context, input);
     built = yield* stream(context.signal, (emit: (event: BuildOutput) => void, signal) =>
       withBuildLog({ ...context, signal }, { stack, commit: source.sha256 }, emit, () =>
@@ -74,7 +78,7 @@ export async function* deployGenerated(
   const overrides = yield* overridesForApp(context, record, isWebApp(built.app ?? project.app), input.hosts);
   // Without `findImage`, the built image comes from the builder, and not from the caller's Docker.
   const { findImage: _findImage, ...clusterContext } = context as StackContext & { findImage?: unknown };
-  const deployment = { ...deployInputOf(input, built.bundle), basedOn: currentNumber(record) };
+  const deployment = { ...deployInputOf(input, built.bundle), origin, basedOn: currentNumber(record) };
   return yield* deployBundle(clusterContext, deployment, { type: 'own', overrides });
 }
 

@@ -25,7 +25,7 @@ export interface ListedOutcome
   state: string;
   /** The state in a sentence, with the cause of a failure. */
   summary: string;
-  /** Absent until it has ended. */
+  /** Includes its build. Absent until it has ended. */
   duration_s?: number;
   /** The stack has its files and its variables. */
   is_current: boolean;

@@ -105,13 +105,14 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at
       deployments.created_by deployments.origin.rolled_back deployments.origin.type deployments.origin.machine deployments.origin.directory
       deployments.origin.commit deployments.origin.subject deployments.origin.template deployments.origin.to deployments.state
-      deployments.services deployments.dropped deployments.built_images deployments.sets_backup revisions deployments.origin.author`,
+      deployments.services deployments.dropped deployments.built_images deployments.sets_backup revisions deployments.origin.author
+      deployments.origin.started_at`,
   },
   deployment: {
     // The controller writes its records with the roles of its author, and so a deployer's `grants` give nothing.
     executes: `created_by roles.role roles.stack services policies converted version jobs grants later_revisions
       previous_images previous.deployment previous.settings previous.secrets settings`,
-    harmless: `stack number uid created_at origin.type origin.machine origin.directory origin.commit origin.author
+    harmless: `stack number uid created_at origin.type origin.machine origin.directory origin.commit origin.author origin.started_at
       origin.subject origin.template origin.to origin.rolled_back changed replaced dropped dropped_policies
       unused_secrets uses_data rehearses awaits_images backs_up is_written built_images sets_backup defaults`,
   },

@@ -62,15 +62,19 @@ export function dueCommit({ record, revision, status }: Followed, head: string |
   return isOpen ? attempt.commit : undefined;
 }
 
-export type AttemptStep = Omit<CommitAttempt, 'since'>;
+export type AttemptStep = Omit<CommitAttempt, 'since' | 'started_at'>;
 
 /** Returns the status after a step of an attempt. A repeated step changes nothing, and neither does a late one. */
 export function afterStep(status: StackStatus, step: AttemptStep, nowMs: number): StackStatus {
   const { attempt: before } = status;
-  const isSame = before?.commit === step.commit && before.request === step.request && before.state !== 'needs_grant';
+  const isSameCommit = before?.commit === step.commit && before.request === step.request;
+  const isSame = isSameCommit && before.state !== 'needs_grant';
   if (isSame && (!isFetchingOrBuilding(before) || step.state === 'fetching' || step.state === before.state))
     return status;
-  const attempt = { ...(isSame && before.has_build_log && { has_build_log: true }), ...step, since: timestamp(nowMs) };
+
+  const since = timestamp(nowMs);
+  const attempt: CommitAttempt = { ...step, since, started_at: (isSameCommit && before.started_at) || since };
+  if (isSame && before.has_build_log) attempt.has_build_log = true;
   return { ...status, attempt };
 }
 

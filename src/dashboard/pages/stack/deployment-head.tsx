@@ -17,7 +17,9 @@ function titleOf({ description, origin: { subject, template = '', type } }: Depl
 }
 
 function durationText(seconds: number): string {
-  return seconds < 60 ? `${seconds} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+  const minutes = Math.floor(seconds / 60);
+  if (minutes === 0) return `${seconds} s`;
+  return minutes < 60 ? `${minutes} min ${seconds % 60} s` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
 }
 
 /** `children` are beside its result. */
@@ -35,7 +37,7 @@ export function DeploymentHead({ deployment, children }: { deployment: Deploymen
       <p className="muted">
         Deployment {number}
         {commit && ` · commit ${shortCommit(commit)}`} · <Time at={at} /> by {printable(author)}
-        {seconds !== undefined && ` · rollout took ${durationText(seconds)}`}
+        {seconds !== undefined && ` · took ${durationText(seconds)}`}
       </p>
       {state !== 'succeeded' && summary !== state && <Paragraph text={capitalized(summary)} />}
     </div>

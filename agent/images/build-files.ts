@@ -1,5 +1,5 @@
-// Keeps the files of a builder: for each stack its cache and the records of its last builds, and the files of the
-// running build.
+// Keeps the files of a builder: for each stack its cache and the records of its last builds and last failures, and the
+// files of the running build.
 // Guarantees: only root can enter the directory. Between builds, all caches together fit into the limit. No path that a
 // build has written leads the agent out of that build's directory.
 // The caller must: call `use` for one build at a time.
@@ -27,6 +27,9 @@ export interface BuildRecord {
   /** Docker has failed it, for which the cache may be the cause. */
   isFailed?: boolean;
 }
+
+/** `failures` has a copy of each failed build, which a later build of the same commit does not replace. */
+export type RecordList = 'records' | 'failures';
 
 /** An image with the text of its configuration. */
 export type BuiltImage = SavedImage & { config: string };
@@ -72,7 +75,7 @@ export class BuildFiles {
     const hash = sha256Hex(url);
     if ((await readFile(path, 'utf8').catch(() => undefined)) === hash) return;
     await this.forget(stack);
-    await mkdir(join(this.#root, stack, 'records'), { recursive: true, mode: 0o700 });
+    await mkdir(join(this.#root, stack), { recursive: true, mode: 0o700 });
     await writeFile(path, hash);
   }
 
@@ -92,21 +95,22 @@ export class BuildFiles {
   }
 
   /** Returns the newest record whose commit begins with this text. */
-  async read(stack: string, commit = ''): Promise<BuildRecord | undefined> {
-    const [path] = await this.#records(stack, commit);
+  async read(stack: string, commit: string, from: RecordList = 'records'): Promise<BuildRecord | undefined> {
+    const [path] = await this.#records(join(this.#root, stack, from), commit);
     return path === undefined ? undefined : (parseJsonObject(await readFile(path, 'utf8')) as BuildRecord | undefined);
   }
 
-  async write(stack: string, commit: string, record: BuildRecord): Promise<void> {
+  async write(stack: string, commit: string, record: BuildRecord, to: RecordList): Promise<void> {
+    const directory = join(this.#root, stack, to);
     const partial = join(this.#root, stack, 'partial');
     await writeFile(partial, JSON.stringify(record));
-    await rename(partial, join(this.#root, stack, 'records', commit));
-    for (const path of (await this.#records(stack, '')).slice(keptRecords)) await remove(path);
+    await mkdir(directory, { recursive: true });
+    await rename(partial, join(directory, commit));
+    for (const path of (await this.#records(directory, '')).slice(keptRecords)) await remove(path);
   }
 
   /** Lists paths, the newest first. */
-  async #records(stack: string, prefix: string): Promise<string[]> {
-    const directory = join(this.#root, stack, 'records');
+  async #records(directory: string, prefix: string): Promise<string[]> {
     const paths = (await list(directory))
       .filter((name) => name.startsWith(prefix))
       .map((name) => join(directory, name));

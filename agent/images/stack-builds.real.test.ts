@@ -334,5 +334,5 @@ test('a step that fails, or exceeds the memory or the disk, fails its build and 
   ] as const)
     await assert.rejects(builds.build('blog', commitOf({ Dockerfile: `${shell}RUN ${step}\n` })), { code, message });
   assert.deepEqual([pushed.ids(), await docker.listContainers({ all: true })], [before, []]);
-  assert.deepEqual(readdirSync(join(directory, 'blog')).sort(), ['records', 'repository']);
+  assert.deepEqual(readdirSync(join(directory, 'blog')).sort(), ['failures', 'records', 'repository']);
 });

@@ -83,6 +83,29 @@ test('a failed commit is built again without the cache, and a builder that is un
   await assert.rejects(logOf('3'), { code: 'not_found' });
 });
 
+test('the log of a failed build stays, without its secrets, after the commit and 20 others have been built', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'builds-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const run = t.mock.fn(() => Promise.resolve({ id: 'sha256:1' }));
+  run.mock.mockImplementationOnce(() => Promise.reject(new PhotonError('process_failed', 'wrong-token is refused')));
+  const options = { log: silentLog, kills, directory, limits: {}, builder: {}, queue: { run } };
+  const builds = new StackBuilds(options as unknown as StackBuildOptions);
+  builds.useOrders({ buildNetwork: () => undefined, holdBuildNetwork: () => () => undefined });
+  const request = { remote: { url: 'https://git.example/a' }, builds: [{ image: 'app', args: ['/repository'] }] };
+  const build = (commit: string, token: string) => builds.build('shop', { ...request, commit, variables: { token } });
+  const lastLine = async (failed: boolean) =>
+    (await Array.fromAsync(builds.lines('shop', { commit: 'a', failed }, t.signal))).flat().at(-1);
+
+  await assert.rejects(build('a', 'wrong-token'));
+  await build('a', 'right-token');
+  assert.equal(await lastLine(false), 'built app as sha256:1');
+  for (let commit = 0; commit < 20; commit++) await build(String(commit), 'right-token');
+  assert.equal(await lastLine(true), 'could not build app: *** is refused');
+
+  await builds.forget('shop');
+  await assert.rejects(lastLine(true), { code: 'not_found' });
+});
+
 /** Builds a commit with a step that gets the function that prints to its log, and then fails. */
 async function failedBuild(
   t: TestContext,

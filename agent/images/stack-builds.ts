@@ -6,7 +6,7 @@ import { createWriteStream } from 'node:fs';
 import { chown } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { plainText } from '#api/agent-protocol.ts';
-import type { BuildQuestion, BuildRequest, BuiltImages } from '#api/build-protocol.ts';
+import type { BuildLogQuery, BuildRequest, BuiltImages } from '#api/build-protocol.ts';
 import type { Kills } from '#loop/kills.ts';
 import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -195,13 +195,17 @@ export class StackBuilds {
 
   /**
    * Yields the log of the newest build whose commit begins with `commit`; with `follow`, until it ends. With `running`,
-   * saved logs do not count. Throws `not_found` if there is none, or if the build failed because of this machine.
+   * saved logs do not count; with `failed`, a failed build comes first. Throws `not_found` if there is none, or if the
+   * build failed because of this machine.
    */
   async *lines(
     stack: string,
-    { commit = '', follow, running }: Omit<BuildQuestion & { type: 'log' }, 'type'>,
+    { commit = '', failed, follow, running }: BuildLogQuery,
     signal: AbortSignal,
   ): AsyncGenerator<string[]> {
+    const failure = failed ? await this.#files.read(stack, commit, 'failures') : undefined;
+    if (failure) return yield failure.lines;
+
     const job = this.#running.get(stack);
     const missing = new PhotonError('not_found', `the builder has no build of ${stack}${commit && ` at ${commit}`}`);
     if (!job?.request.commit.startsWith(commit)) {
@@ -267,12 +271,17 @@ export class StackBuilds {
       job.isRefused = isFaultOfBuilder(code);
       throw new PhotonError(code, job.shown(message), { next });
     } finally {
-      if (!job.isRefused)
-        await this.#files
-          .write(stack, request.commit, { ...record, lines: job.linesFrom(0) })
-          .catch((error: unknown) =>
-            this.#options.log.warn({ err: error, stack }, 'could not save the log of a build'),
-          );
+      if (!job.isRefused) await this.#save(job, { ...record, lines: job.linesFrom(0) });
+    }
+  }
+
+  /** Saves the record of a build that has ended. An error is only logged. */
+  async #save({ request: { commit }, stack, stop }: Job, record: BuildRecord): Promise<void> {
+    try {
+      await this.#files.write(stack, commit, record, 'records');
+      if (!record.built && !stop.signal.aborted) await this.#files.write(stack, commit, record, 'failures');
+    } catch (error) {
+      this.#options.log.warn({ err: error, stack }, 'could not save the log of a build');
     }
   }
 

@@ -479,6 +479,45 @@ test("the problem of a failed build has the error from its log, but only for the
   assert.match(await messageFor({ role: 'deployer' }), /its build has failed$/);
 });
 
+test("each earlier failed commit leads to its build log or its notes, which only the stack's deployers read", async (t) => {
+  const { admin, agents, api, attemptOf, contextOf, git, open } = await bed(t);
+  await open();
+  const builder = agents.nodes['n1'] ?? assert.fail();
+  const push = async (compose: string): Promise<string> => {
+    const { commit } = await attemptOf(git.push(url, { 'compose.yaml': compose, Dockerfile: 'FROM scratch' }));
+    await api.eventLog.setProblems(await ops.listProblems(contextOf({ name: 'vera', roles: [{ role: 'viewer' }] })));
+    return commit;
+  };
+  const failBuild = (cause: string): Promise<string> => {
+    builder.buildFailure = new PhotonError('process_failed', cause);
+    return push(`services: { web: { build: . } } # ${cause}`);
+  };
+  const ids = [await failBuild('no flaskk'), await failBuild('no flaskkk'), await push('services: { web: {} }')];
+  await push('services: { web: { image: web } }');
+
+  const viewer = contextOf({
+    name: 'vera',
+    roles: [
+      { role: 'viewer', stack },
+      { role: 'deployer', stack: 'blog' },
+    ],
+  });
+  const problems = await ops.listPastProblems(viewer, { subject: `stack/${stack}` });
+  const commits = problems.flatMap(({ commit }) => commit ?? []);
+  assert.deepEqual(
+    commits.map(({ has_build_log: hasLog, id }) => [id, hasLog]),
+    ids.map((id, at) => [id, at < 2]),
+  );
+  assert.doesNotMatch(JSON.stringify(problems), /flaskk/);
+
+  const [first, , refused] = commits.map(({ notes_version: version }) => ({ stack, version }));
+  assert.deepEqual(await ops.commitNotes(admin, first ?? assert.fail()), ['no flaskk']);
+  assert.match((await ops.commitNotes(admin, refused ?? assert.fail())).join(), /image/);
+  await assert.rejects(ops.commitNotes(viewer, first ?? assert.fail()), { code: 'api_denied' });
+  const headers = await api.token([{ role: 'viewer' }, { role: 'deployer', stack: 'blog' }]);
+  assert.equal((await api.call('buildLog', { stack, commit: ids[0], failed: true }, { headers })).status, 403);
+});
+
 test("the duration of a commit's deployment includes its build, even if another leader has continued that", async (t) => {
   const { admin, agents, attemptOf, clock, git, lead, open, status, until } = await bed(t);
   await open();

@@ -28,12 +28,24 @@ export interface ImageFacts {
 /** By name. */
 export type BuiltImages = Record<string, ImageFacts & { id: string }>;
 
+/** Selects the log of a build. */
+export interface BuildLogQuery {
+  /** The first digits of its id. Default: the latest build. */
+  commit?: string | undefined;
+  /** The log continues until the build ends. */
+  follow?: boolean | undefined;
+  /** A build that has ended does not count. */
+  running?: boolean | undefined;
+  /** Selects the last failed build of the commit, if it has one, even after a later build. */
+  failed?: boolean | undefined;
+}
+
 /** Each comment names the answer. */
 export type BuildQuestion =
   /** `BuiltImages` as JSON, when the builds have ended. */
   | ({ type: 'build' } & BuildRequest)
-  /** Lines of text. `commit`: its first digits. `running`: only a build that has not ended. */
-  | { type: 'log'; commit?: string | undefined; follow?: boolean | undefined; running?: boolean | undefined }
+  /** Lines of text. */
+  | ({ type: 'log' } & BuildLogQuery)
   /**
    * The sizes of the image's parts as the first message, and then its content. Also nodes that are no builder answer
    * it.

@@ -370,14 +370,20 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await page.getByRole('listitem', { name: 'Deployment 1' }).getByText('by Anna').waitFor();
 });
 
-test('a failed build replaces the latest deployment in the summary, and stays listed after the next commit', async () => {
+test('a failed build replaces the latest deployment in the summary, and stays listed with its log after the next commit', async () => {
   await visit('/stacks/blog');
   const latest = page.getByRole('region', { name: 'Latest deployment' });
   await latest.getByText(/took \d+/).waitFor();
   await act(page, 'Resume');
   const { source } = await stored<Stack>('stack', 'blog');
   const since = '2099-01-01T00:00:00Z';
-  const attempt = { commit: 'b'.repeat(40), request: source?.git?.request, since, state: 'failed' };
+  const attempt = {
+    commit: 'b'.repeat(40),
+    request: source?.git?.request,
+    since,
+    state: 'failed',
+    has_build_log: true,
+  };
   await api.put(keyOf('demo', 'stack-status', 'blog'), { stack: 'blog', attempt });
   await latest.getByText('Commit bbbbbbbbbbbb').waitFor();
   await latest.getByText('Failed').waitFor();
@@ -388,7 +394,15 @@ test('a failed build replaces the latest deployment in the summary, and stays li
   await visit('/stacks/blog/deployments');
   const failures = page.getByRole('region', { name: 'Earlier failed commits' });
   await failures.getByText('commit bbbbbbbbbbbb has failed').waitFor();
+  await failures.getByRole('button', { name: 'Build log' }).click();
+  await failures.getByRole('group', { name: 'Build log' }).getByText('STEP 1/1').waitFor();
   await checkAccessible(page);
+
+  const viewer = await logIn({ role: 'viewer' });
+  await viewer.goto(page.url());
+  await viewer.getByRole('region', { name: 'Earlier failed commits' }).getByText('commit bbbbbbbbbbbb').waitFor();
+  assert.equal(await viewer.getByRole('button', { name: 'Build log' }).count(), 0);
+  await viewer.close();
 });
 
 test('a deployment that has failed offers no rollback to it', async () => {

@@ -108,7 +108,7 @@ export const stackReasons = {
     'check the data, and restore a backup if it is damaged. Do not run docker compose up again, and disable any unit or cron job that does',
   ),
   commit_failed: row(
-    { stack: 'text', commit: 'text', problem: 'text', stage: 'text?' },
+    { stack: 'text', commit: 'text', problem: 'text', stage: 'text?', notes_version: 'text?' },
     ({ commit, problem }) => `commit ${shortCommit(commit)} has failed: ${problem}`,
     (_about, { stack, stage }) => failedCommitAdvice(stack, stage),
   ),

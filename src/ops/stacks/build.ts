@@ -1,7 +1,7 @@
 // Lets a builder build the images of a commit or a directory, and reads the logs of its builds.
 // Guarantees: checks and limits what a node answers.
 import { plainText, type VolumeArchive } from '#api/agent-protocol.ts';
-import { type ImageFacts, uploadVolume } from '#api/build-protocol.ts';
+import { type BuildLogQuery, type ImageFacts, uploadVolume } from '#api/build-protocol.ts';
 import { withImagePorts } from '#compose/generate/app.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject, ownField } from '#model/core/json.ts';
@@ -27,6 +27,11 @@ export interface BuildInput {
   project: Pick<GitProject, 'app' | 'builds' | 'bundle' | 'commit'>;
   /** Those of the cluster. */
   variables: Readonly<Record<string, string>>;
+}
+
+/** The input of `buildLog`. */
+export interface BuildLogInput extends BuildLogQuery {
+  stack: string;
 }
 
 /** One line of the log of a build. */
@@ -141,19 +146,13 @@ export async function withBuildLog<R>(
 }
 
 /**
- * Yields the log of the latest build of a stack, or of the commit that begins with these digits. With `follow`, it ends
- * with that build. With `running`, a build that has ended does not count. Throws `not_found` if no builder has such a
- * build.
+ * Yields the log of the latest build of a stack, or of the commit that begins with these digits. Throws `not_found` if
+ * no builder has such a build.
  * @role deployer for stacks
  */
 export async function* buildLog(
   context: AgentsContext,
-  {
-    commit,
-    follow,
-    running,
-    stack,
-  }: { stack: string; commit?: string | undefined; follow?: boolean | undefined; running?: boolean | undefined },
+  { commit, failed, follow, running, stack }: BuildLogInput,
 ): AsyncGenerator<BuildOutput, void> {
   checkStackName(stack);
   if (!/^[0-9a-f]{0,64}$/.test(commit ?? ''))
@@ -165,7 +164,7 @@ export async function* buildLog(
   commit ??= attempt?.has_build_log ? attempt.commit : undefined;
   const splitter = new LineSplitter(0, false);
   const log = (await findBuilders(context, stack)).stream({
-    ask: (agents, node, signal) => agents.builds(node, stack, { type: 'log', commit, follow, running }, signal),
+    ask: (agents, node, signal) => agents.builds(node, stack, { type: 'log', commit, failed, follow, running }, signal),
     limitMs: followMs,
     passesOn: (code) => code === 'not_found' || isFaultOfBuilder(code),
   });

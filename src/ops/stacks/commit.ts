@@ -36,11 +36,15 @@ export function putCommitNotes(context: SecretsContext, stack: string, notes: re
 
 /**
  * Returns why the latest commit is refused or waits, and its findings and warnings. They may quote variables: if there
- * are any, it needs the role `deployer`, and is audited.
+ * are any, it needs the role `deployer`, and is audited. `version` selects those of an earlier commit, from its past
+ * problem; it throws `not_found` if they are no longer kept.
  * @role viewer for stacks, secret
  */
-export async function commitNotes(context: SecretsContext, { stack }: { stack: string }): Promise<string[]> {
-  const version = (await readRecord(context, 'stack-status', [stack]))?.attempt?.notes_version;
+export async function commitNotes(
+  context: SecretsContext,
+  { stack, version }: { stack: string; version?: string | undefined },
+): Promise<string[]> {
+  version ??= (await readRecord(context, 'stack-status', [stack]))?.attempt?.notes_version;
   if (version === undefined) return [];
   return String(
     (await withSecrets(context, (secrets) => secrets.read(gitSecret(stack, 'notes'), version))).value,

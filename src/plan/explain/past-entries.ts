@@ -3,7 +3,7 @@
 // cause.
 // Problems, whose texts nodes choose, never take the room of events.
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { keptMs, type ListedEvent, type PastProblem } from './past-events.ts';
+import { type FailedCommit, keptMs, type ListedEvent, type PastProblem } from './past-events.ts';
 import { incidentKeyOf } from './problems/alerts.ts';
 import { bySeverity, type ClusterProblem } from './problems/problem.ts';
 import { recordOfSubject } from '#plan/explain/findings/finding.ts';
@@ -112,15 +112,27 @@ export function subjectKeyOf({ stack = '', subject }: ClusterProblem): string {
   return `${stack} ${recordOfSubject(subject)} `;
 }
 
-/** Returns a key that changes with the cause of a problem, but not with the ids, times and sizes in its text. */
+/**
+ * Returns a key that changes with the cause of a problem, but not with the ids, times and sizes in its text. Each failed
+ * commit is a cause of its own.
+ */
 function causeKeyOf(cause: ClusterProblem): string {
   const { details = {}, reason, stack = '' } = cause;
   if (reason === 'invalid_record') return `${stack} ${incidentKeyOf(cause)}`;
+  if (reason === 'commit_failed') return `${subjectKeyOf(cause)}${reason} ${details['commit']}`;
   const { exit_code: code, host, problem = '' } = details;
   const words = String(problem)
     .split(' ')
     .filter((word) => !/\d/.test(word));
   return `${subjectKeyOf(cause)}${reason} ${JSON.stringify([code, host, words.join(' ')]).slice(0, maxLengths.cause)}`;
+}
+
+/** Returns the commit of the problem `commit_failed`. */
+function failedCommitOf({ details = {} }: ClusterProblem): FailedCommit {
+  const { commit, notes_version: version, stage } = details;
+  const failed: FailedCommit = { id: String(commit), has_build_log: stage === 'build' };
+  if (typeof version === 'string') failed.notes_version = version;
+  return failed;
 }
 
 /**
@@ -166,13 +178,14 @@ export function planProblem(
   const firstMs = isRelapse
     ? last.first_ms
     : Math.min(nowMs, Math.max(parseTimestamp(since) ?? nowMs, endedMs, last?.last_ms ?? 0));
-  const current = {
+  const current: ProblemEntry['value'] = {
     subject,
     ...(stack !== undefined && { stack }),
     severity,
     reason,
     message: message.slice(0, maxLengths.message),
   };
+  if (reason === 'commit_failed') current.commit = failedCommitOf(problem);
   // A problem that returns keeps its previous text, unless it is more severe now.
   const value = isRelapse && bySeverity(current, last.value) >= 0 ? last.value : current;
   const [kind = '', id = ''] = recordOfSubject(subject).split('/');

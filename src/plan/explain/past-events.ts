@@ -30,6 +30,17 @@ export interface ListedEvent extends Omit<Event, 'kind'> {
 export interface PastProblem extends Pick<ClusterProblem, 'subject' | 'stack' | 'severity' | 'reason' | 'message'> {
   since: string;
   ended_at?: string;
+  /** Only with the reason `commit_failed`. */
+  commit?: FailedCommit;
+}
+
+/** Says where a deployer finds why a commit has failed. */
+export interface FailedCommit {
+  id: string;
+  /** It has begun a build, and has not become a deployment. `buildLog` reads the log. */
+  has_build_log: boolean;
+  /** `commitNotes` reads it. */
+  notes_version?: string;
 }
 
 /** Selects what has happened or lasted between two times. */

@@ -176,12 +176,12 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
   const commitReason = (
     code: 'commit_failed' | 'commit_needs_grant',
     { commit, message = '', since }: CommitAttempt,
-    more: { stage?: string } = {},
+    more: { stage?: string | undefined; notes_version?: string | undefined } = {},
   ) => ({
     ...explain(code, { stack, commit, problem: message, ...more }),
     since,
   });
-  const endedInBuild = attempt?.has_build_log && attempt.deployment === undefined;
+  const stage = attempt?.has_build_log && attempt.deployment === undefined ? 'build' : undefined;
   const failureReasons = (failure: Trouble | undefined): ExplainedReason[] => {
     if (paused || failure?.request !== request) return [];
     const details = { stack, problem: failure.message };
@@ -194,7 +194,7 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
       ? [{ ...explain('following_paused', { stack, by: paused.by, cause: paused.cause }), since: paused.at }]
       : []),
     ...(attempt?.state === 'failed'
-      ? [commitReason('commit_failed', attempt, endedInBuild ? { stage: 'build' } : {})]
+      ? [commitReason('commit_failed', attempt, { stage, notes_version: attempt.notes_version })]
       : []),
     ...(attempt?.state === 'needs_grant' ? [commitReason('commit_needs_grant', attempt)] : []),
     ...failureReasons(poll),

@@ -7,22 +7,29 @@ import { Output } from '#dashboard/ui/text.tsx';
 
 const maxLines = 5000;
 
-/**
- * Shows and follows the log of a commit's build. `isRunning` says that the build has begun, or is about to. Until then,
- * its builder has only the log of an earlier attempt.
- */
-export function BuildLog({ stack, commit, isRunning = false }: { stack: string; commit: string; isRunning?: boolean }) {
+interface Props {
+  stack: string;
+  commit: string;
+  /** The build has begun, or is about to. Until then, its builder has only the log of an earlier attempt. */
+  isRunning?: boolean;
+  /** Selects the build that has failed, even if the commit was built again. */
+  isFailed?: boolean;
+}
+
+/** Shows and follows the log of a commit's build. */
+export function BuildLog({ stack, commit, isRunning = false, isFailed = false }: Props) {
   const [lines, setLines] = useState<string[]>([]);
   const frame = useRef<HTMLDivElement>(null);
   const { error, isSuccess } = useQuery({
-    queryKey: ['buildLog', stack, commit, isRunning],
+    queryKey: ['buildLog', stack, commit, isRunning, isFailed],
     async queryFn({ signal }) {
       const all: string[] = [];
       const onProgress = ({ text }: { text: string }): void => {
         all.push(text);
         setLines(all.slice(-maxLines));
       };
-      await call('buildLog', { stack, commit, follow: true, running: isRunning }, { signal, onProgress });
+      const input = { stack, commit, follow: true, running: isRunning, failed: isFailed };
+      await call('buildLog', input, { signal, onProgress });
       return true;
     },
     retry: (_count, thrown) => isRunning && statusOf(thrown) === 404,

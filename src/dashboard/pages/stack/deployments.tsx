@@ -8,12 +8,12 @@ import { Lines } from '#dashboard/pages/logs/index.tsx';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
-import { Empty, Failure, Loaded, Section } from '#dashboard/ui/layout.tsx';
-import { printable, Time } from '#dashboard/ui/text.tsx';
+import { Empty, Loaded } from '#dashboard/ui/layout.tsx';
 import { Restore } from './backups.tsx';
 import { BuildLog } from './build-log.tsx';
 import { Compared } from './compared.tsx';
 import { type Deployment, DeploymentHead } from './deployment-head.tsx';
+import { FailedCommits } from './failed-commits.tsx';
 import { PausesCommits } from './pauses-commits.tsx';
 import { UndeployedCommit } from './source.tsx';
 import { type OfStack, useHistory } from './stack.ts';
@@ -36,29 +36,6 @@ export default function Deployments({ stack, record }: OfStack) {
       {history.isEnabled ? <Loaded query={history}>{list}</Loaded> : <Empty title="No deployment yet" />}
       {git && <FailedCommits stack={stack} />}
     </>
-  );
-}
-
-/** Lists the earlier failed commits from the past problems of a stack: a failed build leaves no deployment. */
-function FailedCommits({ stack }: { stack: string }) {
-  const problems = useOperation('listPastProblems', { subject: `stack/${stack}` }, { watch: ['stack-status'] });
-  if (problems.error) return <Failure error={problems.error} />;
-
-  const failures = problems.data?.filter(({ ended_at: end, reason }) => reason === 'commit_failed' && end) ?? [];
-  if (failures.length === 0) return null;
-  return (
-    <Section title="Earlier failed commits">
-      <ol className="card list">
-        {failures.toReversed().map(({ message, since }) => (
-          <li key={since} className="event">
-            <p>{printable(message)}</p>
-            <small className="muted">
-              <Time at={since} />
-            </small>
-          </li>
-        ))}
-      </ol>
-    </Section>
   );
 }
 

@@ -119,7 +119,7 @@ function Commit({ stack, url, attempt }: { stack: string; url: string; attempt: 
         <Status tone={tones[state]}>{wordsOf(state)}</Status>
       </div>
       {[message, retry?.message].map((text) => text && <Paragraph key={text} text={text} />)}
-      {isDeployer && version !== undefined && <Notes key={version} stack={stack} />}
+      {isDeployer && version !== undefined && <Notes stack={stack} version={version} />}
       {isDeployer && hasLog && (state === 'building' || state === 'failed') && (
         <BuildLog stack={stack} commit={commit} isRunning={state === 'building'} />
       )}
@@ -146,9 +146,10 @@ function Commit({ stack, url, attempt }: { stack: string; url: string; attempt: 
   );
 }
 
-function Notes({ stack }: { stack: string }) {
+/** Shows the errors, findings and warnings of a commit. */
+export function Notes({ stack, version }: { stack: string; version: string }) {
   // Each read is audited.
-  const notes = useOperation('commitNotes', { stack }, { watch: [], everyMs: Infinity });
+  const notes = useOperation('commitNotes', { stack, version }, { watch: [], everyMs: Infinity });
   return <Loaded query={notes}>{(lines) => <Output label="Notes of the commit" text={lines.join('\n')} />}</Loaded>;
 }
 

@@ -2,6 +2,7 @@
 // on a shared server.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
+import { assertMatchingStart, countingApp } from '#e2e/machines/counting-app.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import {
   appOf,
@@ -23,20 +24,6 @@ let on: DatabaseCommands;
 
 const ownUrl = 'postgres://postgres:sesame@db/postgres';
 
-/**
- * Adds a row to each database and then notes its number in a file, without a break. So at any instant, a database is at
- * most one row ahead. Each start first notes the three numbers.
- */
-const writer = `
-  both() { psql "$URL" -Atqc "$1" && psql ${ownUrl} -Atqc "$1"; }
-  until both 'CREATE TABLE IF NOT EXISTS rows (id int)'; do sleep 1; done
-  last=$(cat /files/last)
-  echo $last $(both 'SELECT max(id) FROM rows') >/tmp/found
-  while :; do
-    next=$((last + 1))
-    both "INSERT INTO rows VALUES ($next)" && echo $next >/files/next && mv /files/next /files/last && last=$next
-  done`;
-
 const placedOn = (node: string) => ({ placement: { constraints: [`node.hostname==${node}`] } });
 
 before(async () => {
@@ -48,12 +35,8 @@ before(async () => {
   await cluster.admin.apply([{ ...appOf('blog', postgres(15), 'main'), placement }], wait);
   const services = {
     web: {
-      image: postgres(15),
-      init: true,
-      entrypoint: ['sh', '-c', writer.replaceAll('$', () => '$$')],
-      volumes: ['files:/files'],
+      ...countingApp(postgres(15), [ownUrl]),
       deploy: placedOn(cluster.first.name),
-      'x-photoncloud': { databases: [{ server: 'main', env: 'URL' }], backup: { dump: [] } },
     },
     db: {
       image: postgres(15),
@@ -84,11 +67,7 @@ async function restoreInstant(output: string): Promise<number> {
   assert.match(await on.ctl('backup', 'list', 'shop'), new RegExp(`^${id} .* complete +3/3 +yes `, 'm'));
 
   await on.ctl('backup', 'restore', 'shop', id, '--yes');
-  const found = await waitFor('the restored app', () => on.inApp('shop-web', 'cat /tmp/found'));
-  assert.match(found, /^\d+ \d+ \d+$/);
-  const [inFile = 0, ...inDatabases] = found.split(' ').map(Number);
-  for (const inDatabase of inDatabases) assert.ok([0, 1].includes(inDatabase - inFile), found);
-  return inFile;
+  return assertMatchingStart((script) => on.inApp('shop-web', script), 2);
 }
 
 /** Keeps a transaction open in an app's database until the returned function is called. */

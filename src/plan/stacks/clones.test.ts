@@ -86,6 +86,8 @@ test('what reaches the machine or shared storage is refused by name', () => {
   ]);
 });
 
+const login = { basic_auth: 'clone-login', request_headers: { Authorization: '' } };
+
 test('each route gets a host name of the clone and its login; redirects and TCP routes are dropped', () => {
   const routes: Service['routes'] = [
     { host: 'api.shop.example.org', basic_auth: 'known', forward_auth: { service: 'sso', path: '/' } },
@@ -95,10 +97,21 @@ test('each route gets a host name of the clone and its login; redirects and TCP 
     { listen: 2222 },
   ];
   assert.deepEqual(confine(web({ routes })).result.routes, [
-    { host: 'staging-api.apps.example.org', basic_auth: 'clone-login' },
-    { host: 'staging.apps.example.org', basic_auth: 'clone-login' },
-    { host: 'staging.apps.example.org', path: '/admin', basic_auth: 'clone-login' },
+    { host: 'staging-api.apps.example.org', ...login },
+    { host: 'staging.apps.example.org', ...login },
+    { host: 'staging.apps.example.org', path: '/admin', ...login },
   ]);
+});
+
+test("the app does not get the clone's login, but the headers that its route sets", () => {
+  const routes = [
+    { host: 'shop.example.org', request_headers: { 'X-Mode': 'demo' } },
+    { host: 'api.example.org', request_headers: { authorization: 'Bearer own' } },
+  ];
+  assert.deepEqual(
+    confine(web({ routes })).result.routes?.map((route) => route.request_headers),
+    [{ 'X-Mode': 'demo', Authorization: '' }, { authorization: 'Bearer own' }],
+  );
 });
 
 test("without a base domain, the host names are beside the original's, and never one of them", () => {
@@ -121,8 +134,8 @@ test('a domain that a user has added to the clone stays, and one that it has fro
   const clone = { of: 'shop', replaced_hosts: ['shop.example.org'] };
   const { result } = confine(web({ routes }), { ...staging, clone, overrides: { 'staging-web': { routes } } });
   assert.deepEqual(result.routes, [
-    { host: 'staging.apps.example.org', basic_auth: 'clone-login' },
-    { host: 'try.example.org', basic_auth: 'clone-login' },
+    { host: 'staging.apps.example.org', ...login },
+    { host: 'try.example.org', ...login },
   ]);
 });
 

@@ -169,14 +169,17 @@ function parentOf(host: string): string {
 
 /** Returns a route at the clone's host name, behind its login; undefined for a redirect, and for TCP and UDP. */
 function confineRoute(route: Route, hosts: ReadonlyMap<string, string>, names: readonly string[]): Route | undefined {
-  const { forward_auth: forwardAuth, redirect, tls } = route;
+  const { forward_auth: forwardAuth, redirect, request_headers: headers = {}, tls } = route;
   const host = hosts.get(route.host ?? '');
   if (host === undefined || redirect) return undefined;
 
+  // An app with accounts of its own would refuse the clone's login as a wrong password.
+  const setsLogin = Object.keys(headers).some((name) => name.toLowerCase() === 'authorization');
   return withoutUndefined<Route>({
     ...route,
     host,
     basic_auth: cloneLogin.accounts,
+    request_headers: setsLogin ? headers : { ...headers, Authorization: '' },
     forward_auth: forwardAuth && names.includes(forwardAuth.service) ? forwardAuth : undefined,
     tls: tls === 'off' || tls === 'internal' ? tls : undefined,
     tls_secret: undefined,

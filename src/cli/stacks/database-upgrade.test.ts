@@ -132,6 +132,29 @@ for (const [name, { fields, granted, source }] of Object.entries(cases)) {
   });
 }
 
+for (const [name, { fields, source }] of Object.entries(cases).filter(([name]) => !name.includes('bind mount')))
+  test(`a clone of an upgraded server with ${name} gets the new version, although the file has the old one`, async (t) => {
+    const { context, fromModel, request, toModel } = await withServer(t, fields, source);
+    await request();
+    const cluster = await toModel();
+    cluster.settle();
+    await fromModel(cluster);
+    const created_at = '2026-12-01T00:00:00Z';
+    const slot = cluster.tables.volumes.get('shop-db')?.get('0')?.record ?? assert.fail();
+    await putAs(context, keyOf('demo', 'volume', 'shop-db', '0'), slot);
+    const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at };
+    await putAs(context, keyOf('demo', 'backup-target', 'far'), target);
+
+    await expect(run(context, ['stack', 'clone', 'shop', 'staging']), 0);
+    const copy = (await readRecords(context, 'service')).find((service) => service.name === 'staging-db')?.run;
+    assert.equal(copy?.image, image);
+    assert.deepEqual(
+      copy.volumes?.map((mount) => mount.target),
+      ['/var/lib/postgresql'],
+    );
+    assert.match(copy.volumes[0]?.source ?? '', /^staging_.*-pg18-/);
+  });
+
 test('after its upgrade, no deployment returns a server to the volume that it has taken over', async (t) => {
   for (const [volumes, origin] of [
     [[`data:${path}`], 'shop:shop_data'],

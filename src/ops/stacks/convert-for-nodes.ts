@@ -32,7 +32,7 @@ import { planLabels } from './traefik.ts';
 import type { Server } from '#plan/databases/records.ts';
 import { refusal } from '#plan/stacks/existing-data.ts';
 import { confine, planServers } from './confine.ts';
-import { readUpgradedVolumes, withUpgradedData } from './upgraded-data.ts';
+import { readUpgradedVolumes, withUpgradedData, withUpgradesOfOriginal } from './upgraded-data.ts';
 
 /** What the store has before a deployment. */
 export interface StoredFacts extends StackFacts {
@@ -137,6 +137,7 @@ async function* convertClone(
   const confined = await confine(context, { ...state.record, overrides: stored.overrides }, converted.services);
   const conversion = { ...converted, services: confined.services };
   conversion.services = yield* withUpgradedData(context, request, { ...stored, conversion });
+  conversion.services = await withUpgradesOfOriginal(context, state.record, conversion.services);
   const servers = await planServers(context, state.record, confined.servers);
   return { ...stored, volumeFacts, composeProject: undefined, conversion, labels, placed, servers };
 }

@@ -1,22 +1,25 @@
 // Gives the databases of compose files the volumes into which `db upgrade` has loaded their data.
 // Guarantees: writes nothing. A service with a grant gets only an upgraded volume that this grant reserves.
 import { advise, commandFor } from '#model/core/advice.ts';
-import type { Grant, Move, Service, Volume } from '#model/core/generated.ts';
+import type { Grant, Move, Service, Stack, Volume } from '#model/core/generated.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { readRecords } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import {
   lastDatabaseOf,
   upgradableServerOf,
   upgradedMajorOf,
   withUpgradedVolume,
+  withUpgradedVolumeAs,
 } from '#plan/databases/compose-server.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { parseAccess } from '#plan/grants/host-access.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
 import { note } from '#plan/stacks/deployment-request.ts';
 import { refusal } from '#plan/stacks/existing-data.ts';
+import { originalOf } from '#plan/stacks/fill-clone.ts';
 import { hasEnded } from '#plan/volumes/move-record.ts';
 import type { StackRequest } from './stored-input.ts';
 
@@ -89,6 +92,27 @@ export async function* withUpgradedData(
     results.push(image === undefined ? service : { ...service, run: { ...service.run, image } });
   }
   return results;
+}
+
+/**
+ * Returns the services of a clone that awaits its data. If that data was upgraded, a server gets a volume at the same path,
+ * and the image of the upgrade in place of an older one.
+ */
+export async function withUpgradesOfOriginal(
+  context: OpContext,
+  record: Stack,
+  services: Service[],
+): Promise<Service[]> {
+  if (!record.clone?.awaits_data) return services;
+
+  const { tables } = (await readSnapshot(context)).snapshot;
+  return services.map((converted) => {
+    const original = originalOf(tables, record, converted.name);
+    const service = original ? withUpgradedVolumeAs(converted, original) : converted;
+    const upgraded = addedSourceOf(service, converted);
+    const image = upgraded !== undefined && isOlderThan(service, upgraded) ? original?.run?.image : undefined;
+    return image === undefined ? service : { ...service, run: { ...service.run, image } };
+  });
 }
 
 function storedOf(converted: Service, services: readonly Service[]): Service | undefined {

@@ -96,19 +96,31 @@ export const lastDatabaseOf = (record: Volume | undefined) =>
 
 /** Returns a converted service with the volume among `sourcesInUse` into which an upgrade has loaded its data. */
 export function withUpgradedVolume(service: Service, sourcesInUse: readonly string[]): Service {
-  const { run = {} } = service;
-  const mounts = dataVolumes(run);
-  const hasHome = mounts.some(({ target }) => [home, earlyDataPath].includes(normalizePath(target)));
-  const anonymous = hasHome ? [] : [{ source: anonymousBaseOf(service), target: earlyDataPath }];
-
   for (const source of sourcesInUse.filter((name) => upgradedSuffix.test(name))) {
     const base = source.replace(upgradedSuffix, '');
-    const previous = [...mounts, ...anonymous].find(
-      (mount) => !upgradedSuffix.test(mount.source) && baseOf(service, mount) === base,
-    );
-    if (previous) return { ...service, run: withMount(run, previous, mountOf(source, previous)) };
+    const previous = replaceableMountsOf(service).find((mount) => baseOf(service, mount) === base);
+    if (previous) return { ...service, run: withMount(service.run ?? {}, previous, mountOf(source, previous)) };
   }
   return service;
+}
+
+/** Returns the converted service of a clone with its own upgraded volume, at the path where the original has one. */
+export function withUpgradedVolumeAs(service: Service, original: Service): Service {
+  const upgraded = dataVolumes(original.run).find(({ source }) => upgradedSuffix.test(source));
+  if (!upgraded) return service;
+
+  const { source, target } = upgraded;
+  const previous = replaceableMountsOf(service).find((mount) => mountOf(source, mount).target === target);
+  const suffix = source.slice(source.search(upgradedSuffix));
+  return previous ? withUpgradedVolume(service, [baseOf(service, previous) + suffix]) : service;
+}
+
+/** Returns the mounts of a converted service that an upgraded volume can replace, also the anonymous one of its image. */
+function replaceableMountsOf(service: Service): Mount[] {
+  const mounts = dataVolumes(service.run);
+  const hasHome = mounts.some(({ target }) => [home, earlyDataPath].includes(normalizePath(target)));
+  const anonymous = hasHome ? [] : [{ source: anonymousBaseOf(service), target: earlyDataPath }];
+  return [...mounts, ...anonymous].filter(({ source }) => !upgradedSuffix.test(source));
 }
 
 /** What decides whether the server of a compose file can be upgraded. */

@@ -96,6 +96,24 @@ test("a clone starts on the original's backups in its own volumes, and the origi
   assert.deepEqual(originals(), before);
 });
 
+test('a clone gets the data of a server that was upgraded after the deployment of the backup', () => {
+  const upgradedIn = (stack: string): Service => {
+    const service = appOf(stack, 'db');
+    return { ...service, run: { ...service.run, volumes: [{ source: `${stack}_db-pg18-61e4da`, target: '/new' }] } };
+  };
+  const cluster = new CloningCluster([upgradedIn('shop')]);
+  const author = { uid: 'bbbbbbbb', created_at: timestamp(cluster.nowMs), created_by: 'anna', roles: [] };
+  const services = { 'shop-db': JSON.stringify(appOf('shop', 'db')) };
+  cluster.put('deployment', { stack: 'shop', number: 1, ...author, origin: { type: 'files' }, services }, 'shop', '1');
+  cluster.putBackup({ ended_at: timestamp(cluster.nowMs), deployment: 1 });
+  cluster.clone([upgradedIn('staging')]);
+
+  assert.deepEqual(cluster.state(), { of: 'shop', backup: run });
+  assert.partialDeepStrictEqual(cluster.restores, [
+    { volumes: [{ source: 'staging_db-pg18-61e4da', from: 'shop_db-pg18-61e4da' }] },
+  ]);
+});
+
 test('no app of a clone runs before the data is there, even if that takes hours', () => {
   const cluster = new CloningCluster();
   const { ends } = cluster;

@@ -11,6 +11,7 @@ import { isRemote } from '#plan/backups/repository.ts';
 import { runOf, stackBackupsOf, type WholeBackup, whyIncomplete } from '#plan/backups/stack-backups.ts';
 import { planAction, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { upgradedMajorOf } from '#plan/databases/compose-server.ts';
 import { databaseRestoreFrom } from '#plan/databases/from-backup.ts';
 import { isOfDatabase } from '#plan/databases/records.ts';
 import { chooseNode, maxParts, type RestorePart } from '#plan/moves/restore-request.ts';
@@ -52,7 +53,7 @@ function fill(context: PlanContext, entry: Entry<Stack>): Progress {
   const { tables } = context.snapshot;
   const { clone, stack } = entry.record;
   const run = clone?.backup ?? '';
-  const backup = stackBackupsOf(tables, run.replace(/\/.*/, '')).find(({ record }) => runOf(record) === run);
+  const backup = findRun(tables, run);
   if (!backup) return { problem: `there is no backup ${run}` };
   if (backup.record.ended_at === undefined) return 'waiting';
   if (!backup.isComplete) return { problem: `the backup ${run} has failed: ${whyIncomplete(backup)}` };
@@ -103,13 +104,36 @@ export function whyOnlyOperator({ grants }: ClusterTables, parts: WholeBackup['p
   return granted && `only an operator clones the data of ${granted.service}, which has a grant for host access`;
 }
 
-function pairsOf({ deployments, services }: ClusterTables, stack: string, { record }: WholeBackup): Filling['pairs'] {
+/** Returns the backup `STACK/ID`. */
+function findRun(tables: ClusterTables, run: string): WholeBackup | undefined {
+  return stackBackupsOf(tables, run.replace(/\/.*/, '')).find(({ record }) => runOf(record) === run);
+}
+
+/** Returns the services of a stack as they were at a backup. */
+function originalsOf({ deployments, services }: ClusterTables, { parts, record }: WholeBackup): Service[] {
   const deployed = servicesIn(deployments.get(record.stack)?.get(String(record.deployment))?.record.services);
   const present = [...services.values()].flatMap((entry) => (entry.record.stack === record.stack ? entry.record : []));
-  const originals = [...deployed.values(), ...present.filter(({ name }) => !deployed.has(name))];
 
-  return originals.flatMap((original) => {
-    const candidates = cloneNamesOf(original.name, { from: record.stack, to: stack });
+  // An upgrade of a database changes its service without a deployment.
+  const upgraded = parts.flatMap(({ sources }) => sources).filter((source) => upgradedMajorOf(source) !== undefined);
+  const isUpgraded = ({ run }: Service): boolean => dataVolumes(run).some(({ source }) => upgraded.includes(source));
+  const newer = present.filter((service) => !deployed.has(service.name) || isUpgraded(service));
+  return [...new Map([...deployed, ...newer.map((service) => [service.name, service] as const)]).values()];
+}
+
+/** Returns the service whose data this service of a clone gets. */
+export function originalOf(tables: ClusterTables, { clone, stack }: Stack, service: string): Service | undefined {
+  const backup = findRun(tables, clone?.backup ?? '');
+  if (!backup) return undefined;
+
+  const renaming = { from: backup.record.stack, to: stack };
+  return originalsOf(tables, backup).find(({ name }) => cloneNamesOf(name, renaming).includes(service));
+}
+
+function pairsOf(tables: ClusterTables, stack: string, backup: WholeBackup): Filling['pairs'] {
+  const { services } = tables;
+  return originalsOf(tables, backup).flatMap((original) => {
+    const candidates = cloneNamesOf(original.name, { from: backup.record.stack, to: stack });
     const copy = candidates.map((name) => services.get(name)?.record).find((service) => service?.stack === stack);
     return copy && !isOfDatabase(copy) ? { original, copy } : [];
   });

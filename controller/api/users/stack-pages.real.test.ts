@@ -405,6 +405,39 @@ test('a failed build replaces the latest deployment in the summary, and stays li
   await viewer.close();
 });
 
+test('the form of a repository turns the rehearsal of its commits on and off', async () => {
+  const url = 'https://git.example.org/ada/forum.git';
+  git.push(url, { 'compose.yaml': compose(1) });
+  for (const [rehearses, flag] of [
+    [true, ' --rehearse'],
+    [false, ' --no-rehearse'],
+  ] as const) {
+    await visit('/deploy?from=repository&stack=forum');
+    await field('Repository').fill(url);
+    const choice = field('Rehearse each commit on a copy of the data first');
+    assert.equal(await choice.isChecked(), !rehearses);
+    await choice.setChecked(rehearses);
+    await button('Deploy').click();
+    await dialog().getByText(flag).waitFor();
+    await submit(page, 'Deploy', 'Follow the deployment');
+    assert.equal((await stored<Stack>('stack', 'forum')).source?.git?.rehearses, rehearses);
+  }
+});
+
+test('an edit of a file is rehearsed if the user selects that', async () => {
+  await visit('/deploy?from=file&stack=tried');
+  await field('Compose file').fill(compose(1));
+  await act(page, 'Deploy');
+  await visit('/stacks/tried/edit');
+  await field('Content of compose.yaml').fill(compose(2));
+  await field('Rehearse on a copy of the data first').check();
+  await button('Deploy').click();
+  await dialog().getByText('stack edit tried compose.yaml --rehearse').waitFor();
+  await confirm('Deploy');
+  const { kv } = await api.store.get(keyOf('demo', 'deployment', 'tried', '2'));
+  assert.partialDeepStrictEqual(JSON.parse(kv?.value ?? '{}'), { rehearses: true });
+});
+
 test('a deployment that has failed offers no rollback to it', async () => {
   const key = keyOf('demo', 'deployment-status', 'shop', '2');
   const status = JSON.parse((await api.store.get(key)).kv?.value ?? '{}') as object;

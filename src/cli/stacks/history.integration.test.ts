@@ -15,7 +15,7 @@ import { deploymentsSecret } from '#model/secrets/secrets.ts';
 import { editStack, readStackFile } from '#ops/stacks/redeploy.ts';
 import { changeStackRecord, type Content, encodeContent, readContent, readHistory } from '#ops/stacks/record.ts';
 import { secretNames } from '#ops/stacks/secrets.ts';
-import { readRecord } from '#ops/store/read.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
 import { carryOutDeployments, type Verdict } from '#ops/testing/deployments.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
@@ -284,6 +284,18 @@ test('a rollback passes over a deployment that has failed, ends a pause, and nee
   await expect(stack(['rollout undo']), 0, /rolls back to deployment 1\n/);
   const { promoted, run: { image } = {}, update } = await service();
   assert.deepEqual([image, update?.paused, promoted !== undefined], ['localhost/web:1', false, true]);
+});
+
+test('an edit is rehearsed only with --rehearse', async (t) => {
+  const { context, deploy, stack } = await stackProject(t);
+  await deploy(web());
+  await expect(stack(['edit'], editor('s/web:1/web:2/')), 0);
+  await expect(stack(['edit', '--rehearse', '--detach'], editor('s/web:2/web:3/')), 0);
+  const deployments = await readRecords(context, 'deployment');
+  assert.deepEqual(
+    deployments.flatMap(({ number, rehearses }) => (rehearses ? number : [])),
+    [3],
+  );
 });
 
 test('edit deploys a changed file, keeps a text that is refused, and a deployment of files says that it replaces the edit', async (t) => {

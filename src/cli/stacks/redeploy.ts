@@ -33,20 +33,22 @@ export function addStackEdit(stacks: Command, env: Environment): void {
   deploymentFlags(stacks.command('edit <stack>').addOption(allowFlag()))
     .argument('[name]', 'a path from the first compose file, such as .env; by default that compose file')
     .option('--prune', 'delete services of the stack that are not in the compose files', false)
+    .option('--rehearse', 'deploy to a clone with the real data first, and continue only if that is verified', false)
     .addOption(noBackupFlag())
-    .run((context, stack, file, flags) =>
-      edit(context, { stack, file, prune: flags.prune, noBackup: !flags.backup }, flags, editorOf(env)),
-    );
+    .run((context, stack, file, flags) => {
+      const { backup, prune, rehearse } = flags;
+      return edit(context, { stack, file, prune, rehearse, noBackup: !backup }, flags, editorOf(env));
+    });
 }
 
 /** Opens a file of a stack in the user's editor, and deploys it. An edit that was not deployed is kept on disk. */
 async function edit(
   context: Context,
-  input: { stack: string; file: string | undefined; prune: boolean; noBackup: boolean },
+  input: { stack: string; file: string | undefined; prune: boolean; rehearse: boolean; noBackup: boolean },
   flags: Flags,
   editor: string,
 ): Promise<number> {
-  const { noBackup, prune, stack } = input;
+  const { stack } = input;
   const { terminal } = context;
   const { file, files, number, text: before } = await context.ops.readStackFile({ stack, file: input.file });
   if (before === undefined) terminal.err(`${visible(`${file} is a new file; the stack has ${files.join(', ')}`)}\n`);
@@ -64,7 +66,7 @@ async function edit(
       return exitCodes.done;
     }
     const run = async function* (consent: Consent) {
-      const written = yield* context.ops.editStack({ stack, basedOn: number, file, text, prune, noBackup, ...consent });
+      const written = yield* context.ops.editStack({ ...input, basedOn: number, file, text, ...consent });
       isDeployed = true;
       return written;
     };

@@ -122,7 +122,10 @@ export async function* editStack(
     file: name,
     text,
     ...input
-  }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Pick<DeployInput, 'noBackup'> &
+  }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Pick<
+    DeployInput,
+    'noBackup' | 'rehearse'
+  > &
     Consent &
     DryRun,
 ): Redeployed {

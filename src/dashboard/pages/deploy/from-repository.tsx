@@ -58,6 +58,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const [variables, setVariables] = useState<Variables>([]);
   const pasted = usePastedVariables();
   const [prune, setPrune] = useState(false);
+  const [rehearses, setRehearses] = useState(git?.rehearses ?? false);
   const url = values.url.trim();
   const host = hostOf(values.host);
   const isSsh = url !== '' && !/^https?:/.test(url);
@@ -77,6 +78,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
     routes: routes.length > 0 || git?.routes ? routes : undefined,
     ...(isSsh ? { fingerprint: valueOf('fingerprint') } : { token: valueOf('token') }),
     variables: { ...pasted.variables, ...Object.fromEntries(variables.filter(([key]) => key !== '')) },
+    rehearses: rehearses || git?.rehearses ? rehearses : undefined,
     prune,
   };
   return (
@@ -130,6 +132,11 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
       </div>
       <VariableFields variables={variables} onChange={setVariables} />
       <FoldedField pasted={pasted} />
+      <CheckField
+        label="Rehearse each commit on a copy of the data first"
+        checked={rehearses}
+        onChange={setRehearses}
+      />
       {!git && (
         <CheckField
           label="Replace the services that this stack has from other files"
@@ -147,8 +154,20 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
 /** Shows the button that connects a stack to a git repository, and deploys it. */
 function Connect({ input, git, isIncomplete }: { input: InputOf<'connectStack'>; git: Git; isIncomplete: boolean }) {
   const [events, setEvents] = useState<StackEvent[]>([]);
-  const { stack, url, ref, path, files = [], routes = [], variables = {}, token, fingerprint, prune } = input;
-  const settings = Object.entries({ url, ref, path, files: input.files, routes: input.routes }).filter(
+  const {
+    stack,
+    url,
+    ref,
+    path,
+    files = [],
+    routes = [],
+    variables = {},
+    token,
+    fingerprint,
+    prune,
+    rehearses,
+  } = input;
+  const settings = Object.entries({ url, ref, path, files: input.files, routes: input.routes, rehearses }).filter(
     ([, value]) => value !== undefined,
   );
   const names = Object.keys(variables);
@@ -161,7 +180,8 @@ function Connect({ input, git, isIncomplete }: { input: InputOf<'connectStack'>;
   const hosts = routes.map(({ host, port, service }) =>
     [host, service && [service, port].filter(Boolean).join(':')].filter(Boolean).join('='),
   );
-  const options = { ref, path, files, routes: hosts, tokenFile: token && '-', fingerprint, prune };
+  const rehearsal = { rehearse: rehearses, noRehearse: rehearses === false };
+  const options = { ref, path, files, routes: hosts, tokenFile: token && '-', fingerprint, prune, ...rehearsal };
   return (
     <Action
       label="Deploy"

@@ -74,6 +74,7 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
   const { file, files, number } = stored;
   const [draft, saveDraft] = useDraft(stack, stored);
   const [prune, setPrune] = useState(false);
+  const [rehearse, setRehearse] = useState(false);
   const [, setSearch] = useSearchParams();
   const text = draft?.text ?? stored.text ?? '';
   const isOutdated = draft !== undefined && draft.base.text !== stored.text;
@@ -111,11 +112,11 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
                 look="primary"
                 title={`Deploy ${stack} with the edit of ${file}`}
                 operation="editStack"
-                input={input}
+                input={{ ...input, rehearse }}
                 stack={stack}
                 isDisabled={!dryRun}
                 isIncomplete={!dryRun}
-                command={commandLine('editStackFile', { stack, file, prune })}
+                command={commandLine('editStackFile', { stack, file, prune, rehearse })}
                 onDone={() => saveDraft()}
               >
                 <PausesCommits record={record} />
@@ -129,6 +130,9 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
             />
           </div>
           <CheckField label="Delete services that are no longer in the file" checked={prune} onChange={setPrune} />
+          {!record?.clone?.is_disposable && (
+            <CheckField label="Rehearse on a copy of the data first" checked={rehearse} onChange={setRehearse} />
+          )}
         </div>
         <Review
           dryRun={dryRun}

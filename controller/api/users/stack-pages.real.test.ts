@@ -438,6 +438,19 @@ test('an edit of a file is rehearsed if the user selects that', async () => {
   assert.partialDeepStrictEqual(JSON.parse(kv?.value ?? '{}'), { rehearses: true });
 });
 
+test('a deployment that has succeeded names its rehearsal and its backup', async () => {
+  const key = keyOf('demo', 'deployment-status', 'tried', '1');
+  const status = JSON.parse((await api.store.get(key)).kv?.value ?? '{}') as object;
+  await api.put(key, {
+    ...status,
+    state: 'succeeded',
+    backup_id: 'deploy-1-2a8f',
+    rehearsed: 'the rehearsal has verified web',
+  });
+  await visit('/stacks/tried/deployments');
+  await page.getByText('The rehearsal has verified web; the backup deploy-1-2a8f was taken first').waitFor();
+});
+
 test('a deployment that has failed offers no rollback to it', async () => {
   const key = keyOf('demo', 'deployment-status', 'shop', '2');
   const status = JSON.parse((await api.store.get(key)).kv?.value ?? '{}') as object;

@@ -25,6 +25,10 @@ export interface ListedOutcome
   state: string;
   /** The state in a sentence, with the cause of a failure. */
   summary: string;
+  /** Of the stack's backup that has preceded it. */
+  backup_id?: string;
+  /** What its rehearsal has verified. */
+  rehearsed?: string;
   /** Includes its build. Absent until it has ended. */
   duration_s?: number;
   /** The stack has its files and its variables. */
@@ -49,6 +53,8 @@ export async function stackHistory(context: OpContext, { stack }: { stack: strin
         description: describeOrigin(origin),
         state: stateName(status),
         summary: describeStatus(status),
+        ...(status?.backup_id !== undefined && { backup_id: status.backup_id }),
+        ...(status?.rehearsed !== undefined && { rehearsed: status.rehearsed }),
         ...(durationMs !== undefined && { duration_s: Math.floor(durationMs / 1000) }),
         is_current: deployment === lineage[0],
         has_built_images: deployment.built_images !== undefined,

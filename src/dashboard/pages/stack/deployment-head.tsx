@@ -40,6 +40,13 @@ export function DeploymentHead({ deployment, children }: { deployment: Deploymen
         {seconds !== undefined && ` · took ${durationText(seconds)}`}
       </p>
       {state !== 'succeeded' && summary !== state && <Paragraph text={capitalized(summary)} />}
+      {state === 'succeeded' && <Precautions deployment={deployment} />}
     </div>
   );
+}
+
+/** Shows the rehearsal and the backup that have preceded a deployment. */
+function Precautions({ deployment: { backup_id: backupId, rehearsed } }: { deployment: Deployment }) {
+  const notes = [rehearsed, backupId && `the backup ${backupId} was taken first`].flatMap((note) => note ?? []);
+  return notes.length > 0 && <p className="muted">{printable(capitalized(notes.join('; ')))}</p>;
 }

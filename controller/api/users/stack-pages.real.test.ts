@@ -119,6 +119,9 @@ test('a stack is cloned, and the clone says that its deletion takes its data', a
   await act(page, 'Clone', { Name: 'trial' });
   await page.getByText('This is a clone').waitFor();
   await page.getByRole('link', { name: 'https://trial-shop.example.org', exact: true }).first().waitFor();
+  await page.getByRole('link', { name: 'this password' }).click();
+  await page.getByRole('heading', { name: 'trial/clone-password' }).waitFor();
+  await page.goBack();
 
   await fillIn(page, 'Delete', {});
   await dialog().getByText('with its volumes, databases and secrets').waitFor();
@@ -449,6 +452,13 @@ test('a deployment that has succeeded names its rehearsal and its backup', async
   });
   await visit('/stacks/tried/deployments');
   await page.getByText('The rehearsal has verified web; the backup deploy-1-2a8f was taken first').waitFor();
+});
+
+test('a preview names its pull request, and does not claim to be a copy', async () => {
+  const clone = { of: 'forum', is_disposable: true, pull_request: 7 };
+  await api.put(keyOf('demo', 'stack', 'forum-pr-7'), { stack: 'forum-pr-7', clone });
+  await visit('/stacks/forum-pr-7');
+  await page.getByText('It runs the pull request #7 of forum').waitFor();
 });
 
 test('a deployment that has failed offers no rollback to it', async () => {

@@ -217,3 +217,12 @@ test('a deployment to a clone keeps the volume into which its database was upgra
   await expect(ctl('stack', 'deploy', 'staging', '-f', file), 0);
   assert.deepEqual((await service('staging-db')).run?.volumes, volumes);
 });
+
+test('the list of previews says how to log in to them', async (t) => {
+  const { context, ctl } = await shop(t);
+  const git = { url: 'https://git.example.org/wiki.git', ref: 'main', request: '0a0a0a0a0a0a0a0a' };
+  await putAs(context, keyOf('demo', 'stack', 'wiki'), { stack: 'wiki', source: { git } });
+  const clone = { of: 'wiki', is_disposable: true, pull_request: 7 };
+  await putAs(context, keyOf('demo', 'stack', 'wiki-pr-7'), { stack: 'wiki-pr-7', clone });
+  await expect(ctl('stack', 'previews', 'wiki'), 0, /user clone.*secret show clone-password --stack wiki-pr-7/);
+});

@@ -3,6 +3,7 @@ import { Argument, type Command } from '@commander-js/extra-typings';
 import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { defaultPreviewLimit } from '#model/stacks/git.ts';
+import { cloneLogin } from '#plan/stacks/clones.ts';
 import { visible } from '#platform/terminal.ts';
 import { positiveNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -43,5 +44,9 @@ async function list(context: Context, stack: string): Promise<void> {
     ]);
     if (rows.length > 0) terminal.out(renderTable(['PULL REQUEST', 'STACK', 'STATE', 'URL'], rows, terminal.colour));
     for (const note of result.notes) terminal.err(`${visible(note)}\n`);
+    const [newest] = result.previews;
+    if (!newest) return;
+    const showPassword = commandLine('showSecret', { name: cloneLogin.password, stack: newest.stack });
+    terminal.err(`Each asks for the user ${cloneLogin.user}, and has its own password: ${visible(showPassword)}\n`);
   });
 }

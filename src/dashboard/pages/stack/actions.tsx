@@ -155,16 +155,19 @@ function BackupField({ onChange, stack, value }: { stack: string; value: string;
   );
 }
 
-/** Shows what a clone is a copy of, and where its password is. */
+/** Shows where a clone or a preview comes from, and where its password is. */
 export function CloneNotice({ record }: Pick<OfStack, 'record'>) {
   if (!record?.clone) return null;
-  const { allows_internet: allowsInternet, of } = record.clone;
+  const { allows_internet: allowsInternet, of, pull_request: pullRequest } = record.clone;
+  const isPreview = pullRequest !== undefined;
   return (
-    <Notice tone="idle" title="This is a clone">
+    <Notice tone="idle" title={isPreview ? 'This is a preview' : 'This is a clone'}>
       <p>
-        It is a copy of <Link href={`/stacks/${of}`}>{of}</Link>, and reaches{' '}
+        {isPreview ? `It runs the pull request #${pullRequest}` : 'It is a copy'} of{' '}
+        <Link href={`/stacks/${of}`}>{of}</Link>, and reaches{' '}
         {allowsInternet ? 'the internet, but no other stack' : 'neither the internet nor other stacks'}. Its routes ask
-        for the user clone, whose password is its <Link href="/secrets">secret</Link> clone-password.
+        for the user clone, with <Link href={`/secrets/${record.stack}/clone-password`}>this password</Link>.
+        {isPreview && ' It is deleted with its data when the pull request is closed.'}
       </p>
     </Notice>
   );

@@ -196,6 +196,13 @@ test('services are listed by their ready instances, and those with volumes only 
   assert.doesNotMatch(pointsOf(cluster).join(), /data:/);
 });
 
+test('the services of a clone are not listed', () => {
+  const cluster = redundant();
+  cluster.put('stack', { stack: 'staging', clone: { of: 'shop' } }, 'staging');
+  cluster.put('service', serviceOf('staging-web', { stack: 'staging' }));
+  assert.deepEqual(pointsOf(cluster), []);
+});
+
 test('two nodes on one machine are one machine', () => {
   const cluster = redundant();
   for (const id of ['a', 'b', 'c']) changeNode(cluster, id, { machine_id: 'same' });

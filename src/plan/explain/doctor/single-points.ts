@@ -53,7 +53,9 @@ export function singlePointsOf(
   voters: Known<readonly Voter[]>,
   certificates: readonly HostCertificate[],
 ): SinglePoint[] {
-  const services = [...tables.services.values()].map(({ record }) => record);
+  // A clone need not survive its machine.
+  const isOfClone = ({ stack = '' }: Service): boolean => tables.stacks.get(stack)?.record.clone !== undefined;
+  const services = [...tables.services.values()].flatMap(({ record }) => (isOfClone(record) ? [] : record));
   // A service replicates its data itself, is bound to the nodes that have its data, or is free to run anywhere.
   const groupOf = (service: Service) =>
     replicatedVolumeOf(service.run) ? 'replicated' : nodesWithData(tables, service).length > 0 ? 'bound' : 'free';

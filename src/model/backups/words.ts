@@ -24,7 +24,7 @@ export function describeInstant(
   if (backup.is_instant)
     return `it is from one instant, with a pause of ${((backup.paused_ms ?? 0) / 1000).toFixed(1)} s`;
   if (backup.why_apart !== undefined) return `it is not from one instant: ${backup.why_apart}`;
-  if (backup.parts?.length === 1) return 'it has one part';
+  if (backup.parts?.length === 1) return 'it has the data of a single service';
   return `its parts are not from one instant: they began within ${age(1000 * Math.max(1, backup.spread_s))}`;
 }
 

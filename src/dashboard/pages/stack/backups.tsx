@@ -111,7 +111,12 @@ export function Restore({ backup, isRollback = false }: { backup: Backup; isRoll
       }
       showResult={({ outcome }) =>
         outcome === 'done' ? (
-          <Notice tone="good" title={`${stack} runs on the backup of ${time}`} />
+          <Notice tone="good" title={`${stack} runs on the backup of ${time}`}>
+            <p>
+              Its previous data stays under <Link href="/volumes">Volumes</Link>, or on its database server, until you
+              delete it.
+            </p>
+          </Notice>
         ) : (
           <Notice tone="bad" title="The restore has not succeeded">
             {lines}

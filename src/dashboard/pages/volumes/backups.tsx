@@ -54,7 +54,8 @@ export function Backups({ warning, ...only }: { service?: string; stack?: string
       />
       {backups.data?.some((row) => isShown(row) && row.backup_content === 'files') && (
         <p className="muted">
-          Changing files are copied while the app runs. For a consistent copy, set <code>backup.stop: true</code>.
+          Changing files are copied while the app runs. For a consistent copy, set <code>backup.pause: true</code> to
+          pause the app briefly, or <code>backup.stop: true</code> to stop a service.
         </p>
       )}
     </Section>

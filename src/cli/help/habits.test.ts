@@ -71,6 +71,8 @@ test('a habit that would stop or delete something, or an option from elsewhere, 
   for (const [line, advice] of Object.entries({
     'up -d': /there is no command up\. Use: photoncloud-ctl stack deploy STACK\n$/,
     down: /stack delete STACK/,
+    'restore shop': /backup restore STACK/,
+    'clone shop staging': /stack clone STACK NAME/,
     'stop web': /Use one of:\n {2}photoncloud-ctl stack stop STACK \[SERVICE\]\n {2}photoncloud-ctl scale SERVICE=0\n$/,
     'service update --image web:2 web': /stack deploy STACK/,
     'service rm web': /delete service SERVICE/,

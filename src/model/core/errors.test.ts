@@ -14,6 +14,10 @@ test('an error explains in one line what failed, where, what was expected and wh
     new PhotonError('invalid_argument', 'Not this.', { next: 'See --help' }).explain(),
     'Not this. See --help',
   );
+  assert.equal(
+    new PhotonError('not_found', 'did you mean web?', { next: 'List them' }).explain(),
+    'did you mean web? List them',
+  );
 });
 
 test('the exit code follows the error class, except for a timeout', () => {

@@ -137,8 +137,10 @@ export class PhotonError extends Error {
 
   /** Formats the error as one line for users: where, what failed, what was expected, what to do next. */
   explain(): string {
-    // Foreign text may end in a full stop.
-    return this.next ? `${this.describe().replace(/\.$/, '')}. ${this.next}` : this.describe();
+    const text = this.describe();
+    if (!this.next) return text;
+    // Foreign text may end in a full stop, and a suggestion ends in a question mark.
+    return /[.?]$/.test(text) ? `${text} ${this.next}` : `${text}. ${this.next}`;
   }
 
   /** Formats the error as one line, without the next step. */

@@ -454,6 +454,13 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     assert.equal((await ask('/', as('alice:wonderland'))).status, 503, 'the accounts of another secret are not kept');
   });
 
+  test('a route can check a password and keep it from the app, as that of a clone does', async (t) => {
+    const route = { ...(await protectedRoute(t)), request_headers: { Authorization: '' } };
+    await serve([route], undefined, `alice:${hash}`);
+    assert.equal((await ask('/', as('alice:wrong'))).status, 401);
+    assert.equal(seenIn(await ask('/', as('alice:wonderland'))).headers.authorization, undefined);
+  });
+
   test('of 1,500 guesses at once most are refused unchecked, and users and other routes are served', async (t) => {
     await serve([{ path: '/admin', ...(await protectedRoute(t)) }, {}], undefined, `alice:${hashSync('right', 11)}`);
     assert.equal((await ask('/admin', as('alice:right'))).status, 200);

@@ -31,7 +31,7 @@ export function HostField({
       <TextField label="Host name" placeholder={host} hint={hint} {...input} />
       {offersHost && (
         <div className="row">
-          <button type="button" onClick={() => onChoose?.(host)}>
+          <button type="button" className="long" onClick={() => onChoose?.(host)}>
             Use {host}
           </button>
         </div>

@@ -27,7 +27,7 @@ export function DnsCertificates({ baseDomain }: { baseDomain: string | undefined
           </Empty>
         }
         columns={[
-          { title: 'Domains', cell: ({ domains }) => <strong className="clipped">{domains.join(', ')}</strong> },
+          { title: 'Domains', cell: ({ domains }) => <strong className="host-names">{domains.join(', ')}</strong> },
           { title: 'Provider', kind: 'detail', cell: ({ provider }) => provider },
           { title: 'State', cell: (certificate) => <State {...certificate} /> },
           { title: 'Expiry', kind: 'detail', cell: ({ issued }) => issued && <Time at={issued.expires_at} /> },
@@ -44,7 +44,7 @@ function State({ failure, issued }: Certificate) {
   return (
     <>
       <Status tone="bad">{issued ? 'Renewal failed' : 'Order failed'}</Status>
-      <div className="muted">{printable(failure.problem)}</div>
+      <div className="muted long">{printable(failure.problem)}</div>
     </>
   );
 }

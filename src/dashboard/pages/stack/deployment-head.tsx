@@ -37,7 +37,12 @@ export function DeploymentHead({ deployment, children }: { deployment: Deploymen
       <p className="muted">
         Deployment {number}
         {commit && ` · commit ${shortCommit(commit)}`} · <Time at={at} /> by {printable(author)}
-        {seconds !== undefined && ` · took ${durationText(seconds)}`}
+        {seconds !== undefined && (
+          <>
+            {' · '}
+            <span className="whole">took {durationText(seconds)}</span>
+          </>
+        )}
       </p>
       {state !== 'succeeded' && summary !== state && <Paragraph text={capitalized(summary)} />}
       {state === 'succeeded' && <Precautions deployment={deployment} />}

@@ -4,7 +4,7 @@ import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Failure, Section } from '#dashboard/ui/layout.tsx';
-import { printable, Time } from '#dashboard/ui/text.tsx';
+import { Paragraph, Time } from '#dashboard/ui/text.tsx';
 import { BuildLog } from './build-log.tsx';
 import { Notes } from './source.tsx';
 
@@ -37,7 +37,7 @@ function Row({ stack, problem: { commit, message, since } }: { stack: string; pr
     <li>
       <div className="row">
         <div className="field long grow">
-          <p>{printable(message)}</p>
+          <Paragraph text={message} />
           <p className="muted">
             <Time at={since} />
           </p>

@@ -82,7 +82,7 @@ function optionsFor(
     height: element.clientHeight,
     ms: 1,
     // The marks are in the padding above the data.
-    padding: [isSmall ? 8 : 24, 16, 0, 0],
+    padding: [isSmall ? 8 : 24, 20, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: true, y: false, setScale: false, dist: 8 } },
     scales: { x: { range }, y: { range: (_plot, _least, max) => [0, Math.max((max ?? 0) * 1.15, least)] } },

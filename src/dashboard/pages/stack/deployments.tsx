@@ -86,7 +86,7 @@ function Row(props: RowProps) {
         </div>
       </div>
       {origin.type === 'files' && built && (
-        <p className="muted">Its images were built on that machine, so the cluster has no build log.</p>
+        <p className="muted">Its build log was shown when it was deployed. Only commits list theirs here.</p>
       )}
       {shown === 'Log' && <Lines selection={{ subjects: [`stack/${stack}`], ...period }} prefix={`${stack}-`} />}
       {shown === 'Changes' && <Compared stack={stack} to={number} />}

@@ -22,6 +22,31 @@ Node.js v26.15.1
   assert.equal(lastOutputLine(java), 'java.io.IOException: no disk');
 });
 
+test('the cause in an error of Vite is not displaced by the excerpt of the source', () => {
+  const vite = `error during build:
+  Build failed with 1 error:
+
+  [UNRESOLVED_IMPORT] Could not resolve './checkout.css' in src/main.tsx
+     ╭─[ src/main.tsx:1:8 ]
+     │
+   1 │ import "./checkout.css";
+     │        ────────┬───────
+     │                ╰───────── Module not found.
+     │
+     │ Help: 'src/main.tsx' is imported by the following path:
+     │         - src/main.tsx
+     │         - index.html
+  ───╯
+
+      at async CAC.<anonymous> (file:///app/node_modules/vite/dist/node/cli.js:1045:3) {
+    errors: [Getter/Setter]
+  }`;
+  assert.equal(
+    lastOutputLine(vite),
+    "error during build: | Build failed with 1 error: | [UNRESOLVED_IMPORT] Could not resolve './checkout.css' in src/main.tsx",
+  );
+});
+
 test('an output of nothing but stack frames is kept', () => {
   assert.equal(lastOutputLine('\tat shop.Main.main(Main.java:3)\n'), 'at shop.Main.main(Main.java:3)');
 });

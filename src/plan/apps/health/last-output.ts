@@ -10,6 +10,9 @@ const stackTraceParts = [
   /^ +File ".*(?:\n {4}.*)*/gm,
   // What Node.js prints after the fields of an error.
   /^(?:\}\s+)?Node\.js v\d.*/gm,
+  // The excerpt of the source that Vite draws, and the fields of its error.
+  /^ *╭─\[.*(?:\n[ \d]*│.*)*(?:\n *─+╯)?/gm,
+  /^ +errors: \[Getter\/Setter\]\n *\}/gm,
 ];
 const errorPattern = /(?:error|exception|fatal|panic)(?:[ :\]]|$)/i;
 

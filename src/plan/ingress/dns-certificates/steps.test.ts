@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { JobRun } from '#model/core/generated.ts';
 import { dayMs } from '#model/core/time.ts';
 import {
   certificateFor,
@@ -13,7 +14,7 @@ import { dashboardSourceOf } from '#plan/ingress/cluster/https.ts';
 import { newRun } from '#plan/jobs/run.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { certificateJob, withOrder } from './job.ts';
-import { afterRun, type OrderResult, planCertificates, withExpiry } from './steps.ts';
+import { afterRun, type OrderResult, planCertificates, withExpiry, runProblem } from './steps.ts';
 
 const domains = ['*.office.internal'];
 const name = certificateJobName('*.office.internal');
@@ -61,6 +62,12 @@ test('a certificate whose secret is deleted is ordered again at once', () => {
   record(valid, startMs);
   cluster.delete(cluster.key('secret', secret.scope, secret.name));
   assert.deepEqual(stepsAt(startMs), ['order']);
+});
+
+test("the problem of a run is lego's last line, without its time and its repeated domain", () => {
+  const problemOf = (line: string) => runProblem({ exit_code: 1 } as JobRun, `ordering\n${line}\n`);
+  assert.equal(problemOf('[*.a.test] [*.a.test] acme: bad authentication'), '[*.a.test] acme: bad authentication');
+  assert.equal(problemOf('2026/12/01 00:00:00 [a.test] acme: refused'), '[a.test] acme: refused');
 });
 
 test('a renewal that fails or does not happen is a problem weeks before the expiry', () => {

@@ -126,7 +126,8 @@ export function renewalTimeMs({ notAfterMs, notBeforeMs }: { notBeforeMs: number
 export function runProblem(run: JobRun, output: string): string {
   const lastLine = output.trim().split('\n').at(-1) ?? '';
   if (run.exit_code === undefined || lastLine === '') return run.message ?? `its run has ${run.state}`;
-  return lastLine.replace(/^[\d/]{10} [\d:]{8} /, '');
+  // lego begins with the time, or with the domain twice.
+  return lastLine.replace(/^[\d/]{10} [\d:]{8} /, '').replace(/^(\[[^ \]]+\] )\1/, '$1');
 }
 
 /** Returns what to record about a job after one of its runs. */

@@ -109,8 +109,11 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
     }
     errors.unshift(error.explain());
     const kept = await saveNotes();
-    const problem = error.code === 'process_failed' ? describeCommitError(error) : 'it is refused';
-    if (isFaultOfCommit(error.code)) return saveStep({ state: 'failed', message: problem, ...kept });
+    if (error.code === 'process_failed')
+      return saveStep({ state: 'failed', message: describeCommitError(error), ...kept });
+    // The cause of a refusal is in the notes: its build may even have succeeded.
+    if (isFaultOfCommit(error.code))
+      return saveStep({ state: 'failed', message: 'it is refused', has_build_log: false, ...kept });
     const failure = { code: error.code, message: describeCommitError(error) };
     await save((status) => afterRetry(status, commit, failure, context.clock.now(), kept));
     throw error;

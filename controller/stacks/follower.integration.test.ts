@@ -460,6 +460,17 @@ test('a failed build is a failed commit, and a lost builder is not', async (t) =
   assert.deepEqual([(await attemptOf(commit)).state, await problems()], ['deployed', []]);
 });
 
+test('a commit that is refused although it has builds sends the user to its notes, not to the build log', async (t) => {
+  const { admin, agents, attemptOf, git, open } = await bed(t);
+  await open();
+  const builder = agents.nodes['n1'] ?? assert.fail();
+  builder.buildFailure = new PhotonError('invalid_argument', 'the image is for arm64');
+  const compose = 'services: { web: { build: . } }';
+  const attempt = await attemptOf(git.push(url, { 'compose.yaml': compose, Dockerfile: 'FROM scratch' }));
+  assert.deepEqual([attempt.message, attempt.has_build_log], ['it is refused', false]);
+  assert.match((await ops.listProblems(admin))[0]?.advice ?? '', /^push a fix.*A deployer sees the details/);
+});
+
 test("the problem of a failed build has the error from its log, but only for the stack's deployers", async (t) => {
   const { agents, api, attemptOf, contextOf, git, open } = await bed(t);
   await open();

@@ -7441,7 +7441,7 @@ export interface CommitAttempt {
    */
   notes_version?: string;
   /**
-   * It has images to build, so its builder has a log.
+   * It has images to build, so its builder has a log. False once it is refused.
    */
   has_build_log?: boolean;
   /**

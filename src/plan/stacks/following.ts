@@ -74,7 +74,7 @@ export function afterStep(status: StackStatus, step: AttemptStep, nowMs: number)
 
   const since = timestamp(nowMs);
   const attempt: CommitAttempt = { ...step, since, started_at: (isSameCommit && before.started_at) || since };
-  if (isSame && before.has_build_log) attempt.has_build_log = true;
+  if (isSame && before.has_build_log) attempt.has_build_log ??= true;
   return { ...status, attempt };
 }
 

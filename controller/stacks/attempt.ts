@@ -12,7 +12,6 @@ import type { StackContext } from '#ops/stacks/directories.ts';
 import { followedRemoteOf } from '#ops/stacks/git-logins.ts';
 import { readHistory, readVariables } from '#ops/stacks/record.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
-import { describeHostAccess } from '#plan/grants/describe-access.ts';
 import { describeCommitError } from '#plan/stacks/commit-errors.ts';
 import {
   type AttemptStep,
@@ -94,8 +93,8 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
     const error = asPhotonError(thrown);
     if (error instanceof GrantNeeded) {
       errors.unshift(
-        ...error.requests.map(
-          ({ access, service }) => `${service} asks for ${access.map(describeHostAccess).join(', ')}`,
+        ...error.requests.flatMap(({ descriptions, service }) =>
+          descriptions.map((description) => `${service} asks for ${description}`),
         ),
       );
       // The operator's approval deploys it.

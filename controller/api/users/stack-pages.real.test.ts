@@ -364,6 +364,8 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await button('Approve').click();
   await dialog().getByRole('button', { name: 'Approve' }).click();
   await dialog().getByText('MODE="demo"').waitFor();
+  await dialog().getByText('the capability NET_ADMIN: changes interfaces').waitFor();
+  await dialog().getByText('First review and grant the host access').waitFor();
   await field('Grant this host access').check();
   await confirm('Approve');
   await button('Pause').click();

@@ -261,6 +261,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
           </div>
         )}
         <footer className="row">
+          {!isAgreed && <small className="muted grow">First review and grant the host access.</small>}
           <button type="button" disabled={change.isPending} onClick={() => dialog.current?.close()}>
             {change.isSuccess ? 'Close' : 'Cancel'}
           </button>

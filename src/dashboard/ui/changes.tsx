@@ -205,13 +205,13 @@ export function HostAccess({
   request: AccessRequest;
   variables?: readonly string[] | undefined;
 }) {
-  const { service, access, granted, secrets = [] } = request;
+  const { service, access, descriptions, granted, secrets = [] } = request;
   return (
     <Notice tone="warn" title={`${service} asks for access to the machines that run it`}>
       <ul>
-        {access.map((access) => (
-          <li key={access}>
-            <code>{printable(access)}</code> {granted.includes(access) && '(granted before)'}
+        {access.map((access, at) => (
+          <li key={access} className="long">
+            {printable(descriptions[at] ?? access)} {granted.includes(access) && '(granted before)'}
           </li>
         ))}
       </ul>

@@ -5,7 +5,7 @@ import type { Grant, Service } from '#model/core/generated.ts';
 import { requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
 import { type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
-import type { OthersSecret } from './describe-access.ts';
+import { describeHostAccess, type OthersSecret } from './describe-access.ts';
 import { workloadOfService } from './grants.ts';
 import { accessBeyond } from './host-access.ts';
 import type { Reserved } from './reserved.ts';
@@ -17,6 +17,8 @@ export type GrantTerms = Pick<Grant, 'service' | 'access' | 'spec_sha256' | 'lat
 export interface AccessRequest extends GrantTerms {
   /** Digest of the terms and of `executes`: a confirmation holds for nothing else. */
   id: string;
+  /** What each entry of `access` permits, in plain words. */
+  descriptions: string[];
   /** The part of `access` that the present grant has already. */
   granted: string[];
   /** The stack of the service, which has its secrets. */
@@ -59,6 +61,7 @@ export function accessRequestOf(
   return {
     ...terms,
     id: sha256Hex(canonicalJson({ terms: { ...terms, spec_sha256: spec }, executes: executesOf(withoutUrlVersions) })),
+    descriptions: terms.access.map(describeHostAccess),
     granted: terms.access.filter((access) => !notYetGranted.includes(access)),
     executes: executesOf(after),
     ...(othersSecrets.length > 0 && { secrets: [...othersSecrets] }),

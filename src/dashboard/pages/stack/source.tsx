@@ -116,7 +116,7 @@ function Commit({ stack, url, attempt }: { stack: string; url: string; attempt: 
         <span className="muted grow whole">
           <Time at={since} />
         </span>
-        <Status tone={tones[state]}>{wordsOf(state)}</Status>
+        <Status tone={tones[state]}>{state === 'needs_grant' ? 'Needs approval' : wordsOf(state)}</Status>
       </div>
       {[message, retry?.message].map((text) => text && <Paragraph key={text} text={text} />)}
       {isDeployer && version !== undefined && <Notes stack={stack} version={version} />}
@@ -131,7 +131,9 @@ function Commit({ stack, url, attempt }: { stack: string; url: string; attempt: 
             title={`Approve commit ${shortCommit(commit)}`}
             operation="approveCommit"
             input={{ stack, commit }}
-            changes={[{ subject: `stack/${stack}`, action: 'update', notes: ['this commit is deployed'] }]}
+            changes={[
+              { subject: `stack/${stack}`, action: 'update', notes: ['its services are updated to this commit'] },
+            ]}
             command={commandLine('approveCommit', { stack, commit })}
           >
             <p className="muted">

@@ -1047,7 +1047,7 @@ test('a commit is deployed only after its rehearsal has verified it, and the clo
   const { message } = await push('bad', withCheck);
   assert.match(message ?? '', /^its rehearsal has failed: shop-rehearsal-web: .*it crashes.*nothing was changed$/);
   assert.equal(await imageOf('shop-web'), 'web:1');
-  assert.match((await push('web:2')).message ?? '', /could verify nothing: no job, health check or route tests web;/);
+  assert.match((await push('web:2')).message ?? '', /could not verify it: no job, health check or route tests web;/);
   assert.equal(await imageOf('shop-web'), 'web:1');
 
   const { deployment } = await attemptOf(git.push(url, composeOf('web:2', withCheck)), ['deployed', 'failed']);
@@ -1091,10 +1091,7 @@ test('a rehearsal fails if its database would be empty, and names other data tha
   const { deployment } = await pushWith('redis:8');
   const status = await readRecord(api, 'deployment-status', [stack, String(deployment)]);
   assert.equal(status?.rehearsed, 'the rehearsal has verified web; its clone lacked the data of shop_data');
-  assert.match(
-    (await pushWith('postgres:18')).message ?? '',
-    /could verify nothing: the stack's backup lacks shop-web/,
-  );
+  assert.match((await pushWith('postgres:18')).message ?? '', /could not verify it: the stack's backup lacks shop-web/);
 });
 
 test("a rehearsal leaves a user's stack with its name alone", async (t) => {

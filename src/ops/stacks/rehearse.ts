@@ -57,11 +57,7 @@ export async function rehearse(context: RehearsalContext, deployment: KeptDeploy
   if (status?.message === undefined) {
     const unsaved = unsavedDatabases(tables, deployment);
     if (unsaved.length > 0)
-      return {
-        state: 'rolling_back',
-        failure: { message: `its rehearsal could verify nothing: the stack's backup lacks ${listed(unsaved)}` },
-        advice: 'include that data in the backups, or deploy without --rehearse',
-      };
+      return unverified(`the stack's backup lacks ${listed(unsaved)}`, 'include that data in the backups');
 
     await cloneForRehearsal(context, deployment, running?.number ?? number);
     return { state: 'rehearsing', message: `cloning the stack as ${name}` };
@@ -145,12 +141,7 @@ async function awaitClone(
 function afterVerdict(deployment: KeptDeployment, verdict: Verdict, uncloned: readonly string[]): StatusChange {
   const gap = uncloned.length > 0 ? `; its clone lacked the data of ${listed(uncloned)}` : '';
   if (verdict.type === 'passed') return { ...stateAfter(deployment, 'rehearsal'), rehearsed: verdict.summary + gap };
-  if (verdict.type === 'unchecked')
-    return {
-      state: 'rolling_back',
-      failure: { message: `its rehearsal could verify nothing: ${verdict.why}` },
-      advice: 'give the service a healthcheck, or deploy without --rehearse',
-    };
+  if (verdict.type === 'unchecked') return unverified(verdict.why, verdict.remedy);
 
   const logs = commandFor('stackLogs', { stack: rehearsalName(deployment.stack) });
   return failed(verdict.failure, advise`deploy a fix. The clone stays for ${age(failedRehearsalStaysMs)}: ${logs}`);
@@ -160,4 +151,14 @@ function afterVerdict(deployment: KeptDeployment, verdict: Verdict, uncloned: re
 function failed(cause: NonNullable<DeploymentStatus['failure']>, advice?: Advice): StatusChange {
   const failure = { ...cause, message: `its rehearsal has failed: ${cause.message}` };
   return { state: 'rolling_back', failure, ...adviceFields(advice) };
+}
+
+/** Returns the status after a rehearsal that could not test the change. */
+function unverified(why: string, remedy: string | undefined): StatusChange {
+  const skip = 'deploy without --rehearse';
+  return {
+    state: 'rolling_back',
+    failure: { message: `its rehearsal could not verify it: ${why}` },
+    advice: remedy === undefined ? skip : `${remedy}, or ${skip}`,
+  };
 }

@@ -51,24 +51,43 @@ const before = deploymentOf([database, serviceOf('web', 'app:1')]);
 const verdictOn = (services: Service[], status?: Partial<DeploymentStatus>) =>
   evaluateRehearsal(deploymentOf([database, ...services], status), before, tables);
 
-test('a job, a health check and a route each verify a change, and what is untested is named', () => {
+const cronJob = jobOf('report', { schedule: { cron: '0 0 * * *', paused: true } });
+const stopped = serviceOf('api', 'app:2', { ...withCheck, replicas: 0 });
+
+test('a job, a health check and a route each verify a change, and a cron job is named as untested', () => {
   const web = serviceOf('web', 'app:2', { routes: [{ host: 'shop.example' }] });
-  assert.deepEqual(
-    verdictOn([jobOf('migrate'), web, serviceOf('api', 'app:2', withCheck), serviceOf('worker', 'app:2')]),
-    {
-      type: 'passed',
-      summary: 'the rehearsal has verified migrate, web, api, but nothing has tested worker',
-    },
-  );
+  assert.deepEqual(verdictOn([jobOf('migrate'), web, serviceOf('api', 'app:2', withCheck), cronJob]), {
+    type: 'passed',
+    summary: 'the rehearsal has verified migrate, web, api, but nothing has tested report',
+  });
+});
+
+test('each changed service that runs needs a check of its own', () => {
+  const services = [serviceOf('web', 'app:2'), serviceOf('api', 'app:2', withCheck), jobOf('migrate')];
+  assert.deepEqual(verdictOn(services), {
+    type: 'unchecked',
+    why: 'no job, health check or route tests web',
+    remedy: 'add a healthcheck to web in the compose file',
+  });
+});
+
+test('the check of a database verifies only a change of that database', () => {
+  const verdictWith = (...services: Service[]) =>
+    evaluateRehearsal(deploymentOf([serviceOf('db', 'postgres:18.1', withCheck), ...services]), before, tables);
+  assert.deepEqual(verdictWith(serviceOf('web', 'app:1')), {
+    type: 'passed',
+    summary: 'the rehearsal has verified db',
+  });
+  assert.partialDeepStrictEqual(verdictWith(serviceOf('web', 'app:2')), { type: 'unchecked' });
+  assert.deepEqual(verdictWith(cronJob), {
+    type: 'unchecked',
+    why: 'a clone does not run report',
+    remedy: 'add a job that tests the change',
+  });
 });
 
 test('a success proves nothing if only unchanged, stopped or scheduled services have checks', () => {
-  const stopped = serviceOf('api', 'app:2', { ...withCheck, replicas: 0 });
-  const cronJob = jobOf('report', { schedule: { cron: '0 0 * * *', paused: true } });
-  assert.deepEqual(verdictOn([serviceOf('web', 'app:2'), stopped, cronJob]), {
-    type: 'unchecked',
-    why: 'no job, health check or route tests web, api, report',
-  });
+  assert.partialDeepStrictEqual(verdictOn([stopped, cronJob]), { why: 'a clone does not run api, report' });
   assert.equal(verdictOn([serviceOf('web', 'app:1')]).type, 'unchecked');
   assert.equal(evaluateRehearsal(undefined, before, tables).type, 'unchecked');
 });

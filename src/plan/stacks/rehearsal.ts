@@ -1,6 +1,7 @@
 // Decides what the rehearsal of a deployment has shown, and how long its clone stays. Pure.
-// Guarantees: a rehearsal passes only if a job, a health check or the probe of a route has tested a change.
-import { healthOf } from '#model/apps/defaults.ts';
+// Guarantees: a rehearsal passes only if a job, a health check or the probe of a route has tested each changed service
+// that a clone runs.
+import { healthOf, replicasOf } from '#model/apps/defaults.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -11,7 +12,7 @@ import { verifiedRouteOf } from '#plan/apps/rollouts/verify-request.ts';
 import { partsOf } from '#plan/backups/stack-backups.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
-import { kindOfImage } from '#plan/volumes/database-detection.ts';
+import { isDatabaseServer, kindOfImage } from '#plan/volumes/database-detection.ts';
 import { awaitedOf } from './deploy.ts';
 import { servicesIn } from './deployment-records.ts';
 
@@ -57,7 +58,7 @@ export function unsavedDatabases(tables: ClusterTables, { services, stack }: Kep
 export type Verdict =
   | { type: 'passed'; summary: string }
   | { type: 'failed'; failure: NonNullable<DeploymentStatus['failure']> }
-  | { type: 'unchecked'; why: string };
+  | { type: 'unchecked'; why: string; remedy?: string };
 
 /**
  * Evaluates the ended deployment of the new files in a clone, which is undefined if they have changed nothing there.
@@ -74,31 +75,50 @@ export function evaluateRehearsal(
   const { jobs = [], stack, status } = rehearsed;
   if (status?.state !== 'succeeded')
     return { type: 'failed', failure: status?.failure ?? { message: describeStatus(status) } };
-  if (status.unverified) return { type: 'unchecked', why: 'a route of the clone fails, as it did before the change' };
+  if (status.unverified)
+    return {
+      type: 'unchecked',
+      why: 'a route of the clone fails, as it did before the change',
+      remedy: 'give its service a healthcheck',
+    };
 
   const previous = servicesIn(before?.services);
   const isChanged = (service: Service): boolean => {
     const stored = previous.get(service.name);
     return !stored || revisionOf(stored) !== revisionOf(service);
   };
-  const isChecked = (service: Service): boolean => {
-    if (service.kind === 'job') return awaitedOf(service) === 'run' && jobs.includes(service.name);
-    if (service.stopped || service.replicas === 0) return false;
-    // With `image`, the controller does not know whether the image has a check.
-    return !['image', 'none'].includes(healthOf(service).type) || verifiedRouteOf(tables, service) !== undefined;
-  };
+  const hasRun = (service: Service): boolean =>
+    service.kind === 'job' ? awaitedOf(service) === 'run' && jobs.includes(service.name) : replicasOf(service) > 0;
+  // With `image`, the controller does not know whether the image has a check.
+  const hasCheck = (service: Service): boolean =>
+    service.kind === 'job' ||
+    !['image', 'none'].includes(healthOf(service).type) ||
+    verifiedRouteOf(tables, service) !== undefined;
   const namesOf = (services: readonly Service[]): string =>
     listed(services.map(({ name }) => name.slice(stack.length + 1)));
 
   const changed = [...servicesIn(rehearsed.services).values()].filter(
     (service) => isChanged(service) && !isInternalJob(service),
   );
-  const checked = changed.filter(isChecked);
-  const unchecked = changed.filter((service) => !checked.includes(service));
   if (changed.length === 0) return unchanged;
-  if (checked.length === 0)
-    return { type: 'unchecked', why: `no job, health check or route tests ${namesOf(unchecked)}` };
 
-  const gap = unchecked.length > 0 ? `, but nothing has tested ${namesOf(unchecked)}` : '';
-  return { type: 'passed', summary: `the rehearsal has verified ${namesOf(checked)}${gap}` };
+  const { idle = [], started = [] } = Object.groupBy(changed, (service) => (hasRun(service) ? 'started' : 'idle'));
+  const unchecked = started.filter((service) => !hasCheck(service));
+  if (unchecked.length > 0)
+    return {
+      type: 'unchecked',
+      why: `no job, health check or route tests ${namesOf(unchecked)}`,
+      remedy: `add a healthcheck to ${namesOf(unchecked)} in the compose file`,
+    };
+
+  // A healthy database says nothing about the app's cron job.
+  if (idle.length > 0 && started.every(isDatabaseServer))
+    return {
+      type: 'unchecked',
+      why: `a clone does not run ${namesOf(idle)}`,
+      remedy: 'add a job that tests the change',
+    };
+
+  const gap = idle.length > 0 ? `, but nothing has tested ${namesOf(idle)}` : '';
+  return { type: 'passed', summary: `the rehearsal has verified ${namesOf(started)}${gap}` };
 }

@@ -22,8 +22,8 @@ let second: Machine;
 let disk: Disk;
 
 /** A service that keeps appending the name of its node to a shared file. */
-function writerOf(name: string, fields: Manifest = {}): Manifest {
-  const command = ['sh', '-c', `while :; do echo "$PHOTONCLOUD_NODE" >>/shared/${name}; sleep 0.2; done`];
+function writerOf(name: string, fields: Manifest = {}, prefix = ''): Manifest {
+  const command = ['sh', '-c', `while :; do echo "${prefix}$PHOTONCLOUD_NODE" >>/shared/${name}; sleep 0.2; done`];
   const volumes = [{ source: '/srv/shared', target: '/shared', local: false }];
   return {
     name,
@@ -123,6 +123,20 @@ test('a drain stops a fenced writer before its successor starts', async () => {
   await waitFor('the successor', async () => (await writersOf('fenced')).length > 2);
   await untilMoreLines('fenced');
   assert.deepEqual(await writersOf('fenced'), [second.name, first.name, second.name]);
+});
+
+test('by default, the only writer stops before its successor starts, in an update and in a drain', async () => {
+  for (const prefix of ['1@', '2@'])
+    await cluster.admin.apply([writerOf('sole', {}, prefix)], '--allow-host-access', '--wait');
+  await untilMoreLines('sole');
+  assert.deepEqual(await writersOf('sole'), [`1@${second.name}`, `2@${second.name}`]);
+
+  await mustCtl(cluster, 'node', 'uncordon', first.name);
+  await mustCtl(cluster, 'node', 'drain', second.name);
+  await waitFor('the successor', async () => (await writersOf('sole')).length > 2);
+  await untilMoreLines('sole');
+  assert.deepEqual(await writersOf('sole'), [`1@${second.name}`, `2@${second.name}`, `2@${first.name}`]);
+  await mustCtl(cluster, 'node', 'uncordon', second.name);
 });
 
 /** Deploys a stack whose app mounts a share. */

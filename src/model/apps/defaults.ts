@@ -52,12 +52,12 @@ export type ResolvedUpdate = Required<Omit<NonNullable<t.Service['update']>, 'fo
 
 /**
  * Returns a service's update settings with defaults. Default order: stop-first if old and new can't run side by side
- * (fixed host port, writable local volume, joined network) or `max_surge` is 0, else start-first. A writable local
- * volume, a shared one with `stop_after_s`, a fixed published port and a fixed address on an external network always
- * force stop-first, with one instance unavailable.
+ * (fixed host port, writable local volume, sole writer of shared storage, joined network) or `max_surge` is 0, else
+ * start-first. A writable local volume, a shared one with `stop_after_s`, a fixed published port and a fixed address on
+ * an external network always force stop-first, with one instance unavailable.
  */
 export function updateSettingsOf(
-  service: PortsSpec & Pick<t.Service, 'disconnect' | 'subsets' | 'update'>,
+  service: PortsSpec & Pick<t.Service, 'disconnect' | 'mode' | 'replicas' | 'subsets' | 'update'>,
   hasImageVolumes = false,
 ): ResolvedUpdate {
   const update = service.update ?? {};
@@ -71,8 +71,10 @@ export function updateSettingsOf(
     machinePortsOf(service.run).length > 0;
   const overridesStartFirst = mustStopFirst && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
+  const asksForOverlap = update.max_unavailable === 0 || (update.canary ?? 0) > 0;
   const prefersStopFirst =
     mustStopFirst ||
+    (hasSoleWriter(service) && !asksForOverlap) ||
     claimedPortsOf(service).length > 0 ||
     service.run?.join?.network === true ||
     service.run?.unit !== undefined;
@@ -90,6 +92,11 @@ export function updateSettingsOf(
     canary: update.canary ?? 0,
     paused: update.paused ?? false,
   };
+}
+
+/** Checks whether a service has one replica, which writes to shared storage. */
+export function hasSoleWriter({ mode, replicas = 1, run }: Pick<t.Service, 'mode' | 'replicas' | 'run'>): boolean {
+  return replicas === 1 && mode !== 'global' && writesSharedStorage(run);
 }
 
 /** Returns the number of instances of a managed service. */

@@ -176,7 +176,7 @@ test('updateSettingsOf chooses stop-first if old and new instances can not run s
   );
   assert.equal(
     orderOf({ run: { image: 'x', volumes: [{ source: '/nas', target: '/v', local: false }] } }),
-    'start-first',
+    'stop-first',
   );
   assert.equal(orderOf({ update: { max_surge: 0 } }), 'stop-first');
   assert.equal(updateSettingsOf({ update: { max_surge: 0 } }).max_unavailable, 1);

@@ -6922,7 +6922,7 @@ export interface Service {
    */
   update?: {
     /**
-     * Whether the new instance starts before the old one stops, which avoids downtime. Default: `start-first` if ports and volumes allow it. With a writable volume, the old one always stops first.
+     * Whether the new instance starts before the old one stops, which avoids downtime. Default: `start-first` if ports and volumes allow it. With a writable local volume, the old one always stops first; the only replica that writes to shared storage does by default.
      */
     order?: 'start-first' | 'stop-first';
     /**

@@ -5,7 +5,7 @@
 // not delayed.
 import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import { dataVolumes, writesSharedStorage } from '#model/volumes/mounts.ts';
-import { drainSecondsOf, isGlobal, replicasOf } from '#model/apps/defaults.ts';
+import { drainSecondsOf, hasSoleWriter, replicasOf } from '#model/apps/defaults.ts';
 import { abilitiesOf, appAbilitiesOf } from '#model/core/drivers.ts';
 import { oldestFormat } from '#model/store/format.ts';
 import { resolveRun, runOf } from '#model/apps/run.ts';
@@ -103,15 +103,6 @@ export function isExclusiveWriter(assignment: Assignment | undefined): boolean {
   return assignment?.stop_after_s !== undefined && writesSharedStorage(assignment.run);
 }
 
-/**
- * Checks whether a service's only replica writes to shared storage. With several replicas, or with `replace_after_s`,
- * a service accepts two writers at once.
- */
-export function hasSoleWriter(service: Service): boolean {
-  const isAlone = replicasOf(service) === 1 && !isGlobal(service) && service.disconnect?.replace_after_s === undefined;
-  return isAlone && writesSharedStorage(service.run);
-}
-
 /** Checks whether a container on a failed node may still write to shared storage, and so must not be replaced. */
 export function awaitsFence(context: CoreContext, instance: ServiceInstance, assignment: Assignment): boolean {
   const { meta, services } = context.snapshot.tables;
@@ -125,7 +116,10 @@ export function awaitsFence(context: CoreContext, instance: ServiceInstance, ass
   if (!service || !isWriter || hasLocalData) return false;
 
   if (haveFences(context, [assignment])) return !isFenced(context, node.id, [assignment]);
-  return replicasOf(service) > 0 && (isExclusiveWriter(assignment) || hasSoleWriter(service));
+
+  // With only `replace_after_s`, a service accepts a second writer beside a lost one.
+  const writesAlone = hasSoleWriter(service) && service.disconnect?.replace_after_s === undefined;
+  return replicasOf(service) > 0 && (isExclusiveWriter(assignment) || writesAlone);
 }
 
 /**

@@ -72,17 +72,37 @@ test('a writer whose node dies during an update has no successor before its fenc
   assert.match(cluster.placesOf().join(), /^n[12]$/);
 });
 
-test('with stop_after_s, a writer stops before its successor starts, in an update and in a drain', () => {
-  assert.equal(updateSettingsOf(writerOf({ ...stopping, update: { order: 'start-first' } })).order, 'stop-first');
+test('the only writer stops before its successor starts, in an update and in a drain', () => {
+  const drain = (cluster: RestoringCluster): void =>
+    void cluster.put('node', { ...(cluster.node('n0') ?? assert.fail()), intent: 'draining' }, 'n0');
+  const update = (cluster: RestoringCluster, service: Service): void =>
+    void cluster.put('service', { ...service, restart: 1 }, 'db');
 
-  const cluster = new RestoringCluster([writerOf(stopping)]);
-  cluster.asleep.add('n0');
-  cluster.put('node', { ...(cluster.node('n0') ?? assert.fail()), intent: 'draining' }, 'n0');
-  cluster.wait(5);
-  assert.deepEqual(cluster.placesOf(), []);
-  cluster.asleep.clear();
-  cluster.wait(5);
-  assert.match(cluster.placesOf().join(), /^n[12]$/);
+  for (const service of [writerOf(), writerOf(stopping)])
+    for (const change of [drain, update]) {
+      const cluster = new RestoringCluster([service]);
+      cluster.asleep.add('n0');
+      change(cluster, service);
+      cluster.wait(5);
+      assert.deepEqual(cluster.placesOf(), [], change.name);
+      cluster.asleep.clear();
+      cluster.wait(5);
+      assert.match(cluster.placesOf().join(), change === drain ? /^n[12]$/ : /^n\d$/);
+    }
+});
+
+test('a writer starts first only if its settings ask for two instances, and never with stop_after_s', () => {
+  const orderOf = (more: Partial<Service>): string => updateSettingsOf(writerOf(more)).order;
+  const withTwo: Partial<Service>[] = [
+    { replicas: 2 },
+    { mode: 'global' },
+    { update: { order: 'start-first' } },
+    { update: { max_unavailable: 0 } },
+    { update: { canary: 1 } },
+  ];
+  for (const settings of withTwo) assert.equal(orderOf(settings), 'start-first', JSON.stringify(settings));
+  assert.equal(orderOf({ disconnect: { replace_after_s: 40 } }), 'stop-first');
+  assert.equal(orderOf({ ...stopping, update: { order: 'start-first' } }), 'stop-first');
 });
 
 test('recover waits for a fence, but not for a machine that still responds', () => {

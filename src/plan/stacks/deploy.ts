@@ -3,6 +3,7 @@
 import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
+import { hasSoleWriter, updateSettingsOf } from '#model/apps/defaults.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { streamsOf } from '#model/ingress/routes.ts';
@@ -89,9 +90,11 @@ export function currentRun(job: Service, runs: readonly JobRun[]): JobRun | unde
 /**
  * Returns a warning if the routes of a service are down during each update, because its only instance must stop first.
  */
-export function downtimeWarning({ mode, name, replicas = 1, routes = [], run }: Service): Advice | undefined {
+export function downtimeWarning(service: Service): Advice | undefined {
+  const { mode, name, replicas = 1, routes = [], run } = service;
   if (routes.length === 0 || replicas !== 1 || mode === 'global') return undefined;
-  const hasData = dataVolumes(run).length > 0 || run?.volume_paths !== undefined;
+  const writesAlone = hasSoleWriter(service) && updateSettingsOf(service).order === 'stop-first';
+  const hasData = writesAlone || dataVolumes(run).length > 0 || run?.volume_paths !== undefined;
   if (!hasData && machinePortsOf(run).length === 0) return undefined;
   const why = hasData ? 'write to its volume' : 'publish its port';
   return advise`${name} has a short downtime at each update, because only one instance can ${why}. See: ${commandFor('explainTopic', { topic: 'zero-downtime' })}`;

@@ -1,7 +1,7 @@
 // Step 3 for a managed service: acts on each of its slots, within the budget.
 // Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the
 // opposite order. Even then, its node first gets the new image.
-import { desiredOf, drainSecondsOf } from '#model/apps/defaults.ts';
+import { desiredOf, drainSecondsOf, hasSoleWriter } from '#model/apps/defaults.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
@@ -207,6 +207,7 @@ function makeRoom({ budget, managed }: Pass, slot: number, living: readonly Occu
 /** Checks whether the instances of a slot must stop before their successor starts. */
 function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): boolean {
   if (living.some(({ view }) => sharesData(managed, view))) return true;
+  if (managed.update.order === 'stop-first' && hasSoleWriter(managed.service)) return true;
   // An app that gets no calls may still work, and its successor has no calls to take over.
   const mayWorkUnseen = ({ state, view }: Occupant): boolean =>
     state === 'misplaced' && !view.mayServe && view.record.started === true;

@@ -2,9 +2,9 @@
 // Guarantees: an instance leaves only after the fault has lasted, and for a node without a fault. One that works leaves
 // only if its successor can start first. One that may have data, or must never run twice, stays while its engine can't
 // answer for it.
+import { hasSoleWriter } from '#model/apps/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Node } from '#model/core/generated.ts';
-import { hasSoleWriter } from '#plan/nodes/disconnect.ts';
 import { faultsOf, isUnfit, lacksEngine } from '#plan/nodes/unfit.ts';
 import { hasReason, type InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { hasWritableVolumes } from '#plan/volumes/placement.ts';

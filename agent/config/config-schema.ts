@@ -183,6 +183,11 @@ const images = section({
   ),
 });
 
+// nftables would refuse all rules of the node for one number that is out of range.
+const octet = '(25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])';
+const portNumber = '(6553[0-5]|655[0-2][0-9]|65[0-4][0-9]{2}|6[0-4][0-9]{3}|[1-5][0-9]{4}|[1-9][0-9]{0,3})';
+const ipv4AndPort = `^(${octet}\\.){3}${octet}:${portNumber}$`;
+
 const builds = section({
   memory_mb: described(
     { type: 'integer', minimum: 256, maximum: 10_000_000 },
@@ -192,6 +197,13 @@ const builds = section({
     { type: 'integer', minimum: 16, maximum: 100_000_000, default: 20_480 },
     'Disk limit of a build, in megabytes.',
   ),
+  clone_destinations: {
+    type: 'array',
+    description:
+      'What the [builds of clones and previews](docs/guides/staging.md#what-its-builds-reach) may reach besides the web servers of the internet, such as your own registry or proxy. Default: nothing.',
+    maxItems: maxEntries,
+    items: { type: 'string', pattern: ipv4AndPort, title: 'an IPv4 address and a TCP port, such as 10.0.0.5:5000' },
+  },
 });
 
 const mesh = section({

@@ -2,12 +2,15 @@
 // Guarantees: one build at a time, for a limited time, on a bridge that has its firewall rules.
 import { PhotonError } from '#model/core/errors.ts';
 import { buildLimits } from '#plan/images/build-container.ts';
+import type { BuildsService } from '#plan/network/addresses/service-addresses.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { OrderTools } from '#agent/volumes/orders/handler.ts';
 
 /** A build that waits. */
 export interface Turn extends Pick<OrderTools, 'buildNetwork'> {
   stack: string | undefined;
+  /** The owner of its bridge. */
+  service: BuildsService;
   signal: AbortSignal;
   /** Gets a line for each build before it. */
   show: (line: string) => void;
@@ -29,7 +32,7 @@ export class BuildQueue {
   }
 
   /**
-   * Waits until it is this build's turn, and calls `build` with the name of the builds' bridge. Throws its error,
+   * Waits until it is this build's turn, and calls `build` with the name of its bridge. Throws its error,
    * `process_failed` at the time limit, and `engine_failed`.
    */
   async run<R>(turn: Turn, build: (network: string, signal: AbortSignal) => Promise<R>): Promise<R> {
@@ -75,9 +78,9 @@ export class BuildQueue {
     this.#turns.set(turn.stack, ++this.#turn);
   }
 
-  async #network({ buildNetwork }: Turn, signal: AbortSignal): Promise<string> {
+  async #network({ buildNetwork, service }: Turn, signal: AbortSignal): Promise<string> {
     for (;;) {
-      const found = buildNetwork();
+      const found = buildNetwork(service);
       if (found && 'name' in found) return found.name;
       if (found) throw new PhotonError('engine_failed', found.problem);
       await this.#clock.sleep(pollMs, signal);

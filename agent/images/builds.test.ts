@@ -1,7 +1,7 @@
 // e2e/machines/images/node-builds.real.test.ts has the real engine.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import type { VolumeOrder } from '#model/core/generated.ts';
+import type { Run, VolumeOrder } from '#model/core/generated.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { whenAborted } from '#platform/promises.ts';
 import { configOf } from '#agent/testing/testbed.ts';
@@ -15,16 +15,18 @@ const id = `sha256:${'1'.repeat(64)}`;
 function setUp(t: TestContext, codes: (number | undefined)[]) {
   const clock = new SimulatedClock();
   const node = { started: [] as string[], hasNetwork: true, owners: [] as (string | undefined)[] };
+  const bridges: string[] = [];
   const builds = new Builds({
     clock,
     queue: new BuildQueue(clock),
     config: configOf('node-1'),
-    buildNetwork: () => (node.hasNetwork ? { name: 'bridge' } : undefined),
+    buildNetwork: (service) => (node.hasNetwork ? { name: service } : undefined),
     pullImage: async () => undefined,
     pushed: { adopt: async (_id, _name, stack) => void node.owners.push(stack), ids: () => [] },
     saved: { open: async (_name, _signal, use) => use({ id, sizes: [], read: async function* () {} }) },
     oneShots: {
-      build: async ({ labels }, { output }, signal, use) => {
+      build: async ({ labels, network }, { output }, signal, use) => {
+        bridges.push(String(network));
         const code = codes[node.started.push(labels.service) - 1];
         await output?.(Buffer.from('Reading\r\u001b[1mE: no such package\n'));
         if (code === undefined) await whenAborted(signal).then(() => signal.throwIfAborted());
@@ -33,12 +35,12 @@ function setUp(t: TestContext, codes: (number | undefined)[]) {
       },
     },
   });
-  const begin = (service: string) => {
+  const begin = (service: string, fields: Run = {}) => {
     const app = {
       service,
       stack: service.replace(/-.*/, ''),
       slot: 0,
-      run: { image: 'app:1', build: { script: 'true' } },
+      run: { image: 'app:1', build: { script: 'true' }, ...fields },
     };
     const order: VolumeOrder = { node_id: 'node-1', order_id: service, owner: 'test', task: 'build', volumes: [], app };
     const seen = { reports: [] as Progress[], image: undefined as string | undefined };
@@ -46,7 +48,7 @@ function setUp(t: TestContext, codes: (number | undefined)[]) {
     running.then(({ image }) => (seen.image = image)).catch(() => undefined);
     return seen;
   };
-  return { begin, clock, node };
+  return { begin, bridges, clock, node };
 }
 
 test('a build that has failed twice reports its last lines until a later attempt succeeds', async (t) => {
@@ -88,10 +90,17 @@ test('many builds of one stack delay that of another one only once', async (t) =
 
 test('the report of a waiting build changes with each build before it', async (t) => {
   const { begin, clock, node } = setUp(t, []);
-  const [, , last] = ['a', 'b', 'c'].map(begin);
+  const [, , last] = ['a', 'b', 'c'].map((service) => begin(service));
   await clock.until(() => node.started.includes('c'), 4_000_000);
   assert.deepEqual(last?.reports.slice(0, 2), [
     { output: 'waits for other builds (1 so far)' },
     { output: 'waits for other builds (2 so far)' },
   ]);
+});
+
+test("the script of a clone's service runs on the bridge for the builds of clones", async (t) => {
+  const { begin, bridges, clock } = setUp(t, [0, 0]);
+  const builds = [begin('shop-web'), begin('staging-web', { internal: true, isolated: true })];
+  await clock.until(() => builds.every(({ image }) => image === id));
+  assert.deepEqual(bridges, ['_builds', '_clone_builds']);
 });

@@ -16,6 +16,7 @@ import type { BuildQueue } from './build-queue.ts';
 import type { PushedImages } from './pushed-images.ts';
 import type { SavedImages } from './saved-images.ts';
 import { pushProblem } from '#plan/images/pushes.ts';
+import { buildsServiceOf } from '#plan/network/firewall/build-network.ts';
 
 export interface BuildParts {
   clock: Clock;
@@ -42,7 +43,8 @@ export class Builds implements OrderHandler {
     const { buildNetwork, clock, queue } = this.#parts;
     return untilSuccess(clock, run, async (report) => {
       const show = (output: string): void => report({ output });
-      const turn = { stack: run.order.app?.stack, signal: run.signal, show, buildNetwork };
+      const { app } = run.order;
+      const turn = { stack: app?.stack, service: buildsServiceOf(app?.run), signal: run.signal, show, buildNetwork };
       return { image: await queue.run(turn, (network, signal) => this.#build({ ...run, signal }, network, show)) };
     });
   }

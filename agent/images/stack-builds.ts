@@ -24,6 +24,7 @@ import {
   withCommitArgument,
 } from '#plan/images/stack-builds.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
+import { buildsService, cloneBuildsService } from '#plan/network/addresses/service-addresses.ts';
 import { Redactor } from '#plan/secrets/redactor.ts';
 import { isRegistryHost } from '#plan/secrets/registry-logins.ts';
 import type { Clock, ClusterLogin, Log, Timer } from '#platform/ports.ts';
@@ -73,6 +74,8 @@ const lineOverhead = 128;
 const maxLogBytes = 2 * 1024 ** 2;
 /** A shorter value, such as `true`, would hide ordinary words. */
 const minHiddenLength = 8;
+const confinedNote =
+  "the build of a clone reaches only the ports 80 and 443 of the internet, and the builder's builds.clone_destinations";
 
 /**
  * Returns the login that a pull would use; undefined if there is none, or if its registry would send it to a token
@@ -298,7 +301,9 @@ export class StackBuilds {
       });
     if (!tools) throw new PhotonError('conflict', 'could not build: the agent is starting');
     const built: BuiltImages = {};
-    const release = tools.holdBuildNetwork();
+    const service = request.is_confined ? cloneBuildsService : buildsService;
+    if (request.is_confined) job.print(confinedNote);
+    const release = tools.holdBuildNetwork(service);
     try {
       for (const [at, build] of builds.entries()) {
         const { image } = build;
@@ -318,7 +323,7 @@ export class StackBuilds {
         const run = (network: string, signal: AbortSignal) =>
           this.#files.use(stack, signal, inDocker(network), (result) => this.#load(stack, image, result));
         built[image] = await queue
-          .run({ ...tools, stack, signal: stop.signal, show: job.print }, run)
+          .run({ ...tools, stack, service, signal: stop.signal, show: job.print }, run)
           .catch((thrown: unknown) => {
             const { code, message, next } = asPhotonError(thrown);
             throw new PhotonError(code, `could not build ${image}: ${message}`, { next });

@@ -164,7 +164,7 @@ export class Agent {
       full,
       executor,
       probes: probes.states(),
-      ofOrders: { marks: orders.marks(), hasBuilds: orders.hasBuilds() },
+      ofOrders: { marks: orders.marks(), buildsServices: orders.buildsServices() },
       ...reboot,
     });
     const pass = { reading, snapshot, ...plan(snapshot) };

@@ -52,7 +52,7 @@ export interface SnapshotRequest extends Pick<GuardedPass, 'instancesOf' | 'read
   storeOutage: NodeSnapshot['storeOutage'];
   isShuttingDown: boolean;
   dependencies: NonNullable<NodeSnapshot['dependencies']>;
-  ofOrders: Required<Pick<NodeSnapshot, 'hasBuilds' | 'marks'>>;
+  ofOrders: Required<Pick<NodeSnapshot, 'buildsServices' | 'marks'>>;
   full: boolean;
   executor: Executor<NodeAction>;
   probes: ReadonlyMap<string, ProbeState>;
@@ -163,6 +163,7 @@ export class SnapshotMaker {
       // The desired state.
       policy: interfaces.policy.rules(),
       ownPorts: ownPortsOf(config, interfaces, desired.table, () => (this.#addresses ??= machineAddresses())),
+      cloneDestinations: config.builds.clone_destinations,
       assignments: desired.assignments,
       broken: new Set(desired.broken),
       leaving: desired.leaving,

@@ -17,6 +17,8 @@ export interface BuildRequest {
   builds: readonly ImageBuild[];
   /** Those of the cluster that the builds use. */
   variables: Record<string, string>;
+  /** The stack is a clone that may not reach the internet, so its builds get only what package registries need. */
+  is_confined?: boolean | undefined;
 }
 
 /** The paths that an image declares as volumes, and the TCP ports that it exposes. */

@@ -4,6 +4,7 @@ import type { Grant, VolumeOrder } from '#model/core/generated.ts';
 import type { OrderImage, OrderStatus } from '#model/volumes/orders.ts';
 import type { PullProgress, Unit } from '#platform/ports.ts';
 import type { Marks } from './marks.ts';
+import type { BuildsService } from '#plan/network/addresses/service-addresses.ts';
 import type { buildNetworkOf } from '#plan/network/firewall/build-network.ts';
 
 /** What a handler reports. */
@@ -49,10 +50,10 @@ export interface OrderTools {
   usersOf: (source: string) => string[] | undefined;
   /** The running container of an order's app. */
   unitOf: (app: OrderApp) => Unit | undefined;
-  /** The bridge for builds, as the last pass has seen it. */
-  buildNetwork: () => ReturnType<typeof buildNetworkOf>;
+  /** A bridge for builds, as the last pass has seen it. */
+  buildNetwork: (service: BuildsService) => ReturnType<typeof buildNetworkOf>;
   /** Keeps that bridge for a build without an order, until the returned function is called. */
-  holdBuildNetwork: () => () => void;
+  holdBuildNetwork: (service: BuildsService) => () => void;
   /** Pulls an image that the order names, with the cluster's login, and checks it against the node's policy. */
   pullImage: (run: OrderRun, image: OrderImage, onProgress?: (progress: PullProgress) => void) => Promise<void>;
 }

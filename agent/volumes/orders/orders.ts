@@ -24,7 +24,8 @@ import { requireCopies } from '#agent/volumes/copy-ids.ts';
 import type { OrderHandlers, OrderTools, Progress } from './handler.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { succeeds } from '#platform/promises.ts';
-import { buildNetworkOf } from '#plan/network/firewall/build-network.ts';
+import type { BuildsService } from '#plan/network/addresses/service-addresses.ts';
+import { buildNetworkOf, buildsServiceOf } from '#plan/network/firewall/build-network.ts';
 
 export interface OrdersOptions extends OwnReportOptions, Pick<OrderTools, 'marks' | 'pullImage'> {
   clock: Clock;
@@ -66,7 +67,7 @@ export class Orders implements Part {
   readonly #parse = oncePer((kv: KeyValue) => parseEntry(this.#options.clusterId, kv));
   #needsSweep = true;
   /** Of `holdBuildNetwork`. */
-  #buildNetworkHolders = 0;
+  readonly #buildNetworkHolds = new Set<{ service: BuildsService }>();
 
   constructor(options: OrdersOptions) {
     this.#options = options;
@@ -79,11 +80,8 @@ export class Orders implements Part {
     const tools: OrderTools = {
       marks,
       pullImage,
-      buildNetwork: () => this.#pass && buildNetworkOf(this.#pass.snapshot),
-      holdBuildNetwork: () => {
-        this.#hold(1);
-        return () => this.#hold(-1);
-      },
+      buildNetwork: (service) => this.#pass && buildNetworkOf(this.#pass.snapshot, service),
+      holdBuildNetwork: (service) => this.#holdBuildNetwork(service),
       orderOf: (id) => this.#orders.get(id),
       ordersOf: (owner) => [...this.#orders.values()].filter((order) => order.owner === owner),
       grantOf: (service) => {
@@ -114,18 +112,25 @@ export class Orders implements Part {
     return new Map([...coming, ...this.#options.marks.view()]);
   }
 
-  /** Checks whether a build is ordered, or its container may still run. */
-  hasBuilds(): boolean {
+  /** Returns the owners of the bridges on which a build is ordered, or its container may still run. */
+  buildsServices(): BuildsService[] {
     const orders = [
       ...this.#readOrders().valid.map(({ record }) => record),
       ...[...this.#work.values()].map(({ order }) => order),
     ];
-    return this.#buildNetworkHolders > 0 || orders.some(({ task }) => task === 'build');
+    const ordered = orders.filter(({ task }) => task === 'build').map(({ app }) => buildsServiceOf(app?.run));
+    const held = [...this.#buildNetworkHolds].map(({ service }) => service);
+    return [...new Set([...ordered, ...held])];
   }
 
-  #hold(change: number): void {
-    this.#buildNetworkHolders += change;
+  #holdBuildNetwork(service: BuildsService): () => void {
+    const hold = { service };
+    this.#buildNetworkHolds.add(hold);
     this.#options.onChange();
+    return () => {
+      this.#buildNetworkHolds.delete(hold);
+      this.#options.onChange();
+    };
   }
 
   /**

@@ -169,3 +169,16 @@ test('a wrong answer of a builder is no image, and its log changes no terminal',
   });
   await assert.rejects(build('build: .'), /sent no valid response/);
 });
+
+test('the build of a clone is confined, unless the clone may reach the internet', async (t) => {
+  const { agents, build, context } = await clusterOf({ builder });
+  const questions = t.mock.method(agents, 'builds');
+  for (const clone of [undefined, { of: 'bank' }, { of: 'bank', allows_internet: true }]) {
+    await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', clone });
+    await build('build: .');
+  }
+  assert.deepEqual(
+    questions.mock.calls.map(({ arguments: [, , question] }) => question.type === 'build' && question.is_confined),
+    [false, true, false],
+  );
+});

@@ -6,6 +6,7 @@ import { withImagePorts } from '#compose/generate/app.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject, ownField } from '#model/core/json.ts';
 import { builderRole, type GitRemote } from '#model/stacks/git.ts';
+import { isWithoutInternet } from '#model/stacks/clones.ts';
 import { withDefaults } from '#model/stacks/defaults.ts';
 import { checkStackName, isVariableName } from '#model/stacks/rules.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
@@ -17,6 +18,7 @@ import { checkBuild, isFaultOfBuilder } from '#plan/images/stack-builds.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
 import { succeeds } from '#platform/promises.ts';
 import { findBuilders } from './builders.ts';
+import { readStackRecord } from './record.ts';
 import type { GitProject } from './repository.ts';
 
 /** The input of `buildProject`. */
@@ -67,6 +69,9 @@ export async function buildProject(
         secrets.some((secret) => secret.name === name) || args.some(([, argument]) => argument.includes(value)),
     );
   const used = Object.fromEntries(Object.entries(withDefaults(variables)).filter(isUsed));
+  const record = await readStackRecord(context, stack);
+  const request = { commit, builds, variables: used, is_confined: isWithoutInternet(record) };
+
   const builders = await findBuilders(context, stack);
   const answer = await builders.answer({
     async *ask(agents, node, signal) {
@@ -75,7 +80,7 @@ export async function buildProject(
         await agents.sendArchive(node, { volume: uploadVolume(stack), sha256, bytes }, read, signal);
       }
       const remote = 'url' in source ? source : undefined;
-      yield* agents.builds(node, stack, { type: 'build', remote, commit, builds, variables: used }, signal);
+      yield* agents.builds(node, stack, { type: 'build', remote, ...request }, signal);
     },
     limitMs: patienceMs,
   });

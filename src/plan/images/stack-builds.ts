@@ -178,6 +178,7 @@ export interface BuildSettings {
   /** Absent: half of the machine's memory. */
   memory_mb?: number;
   disk_mb: number;
+  clone_destinations?: string[];
 }
 
 export interface StackBuildLimits {

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { JobRun, Service, VolumeOrder } from '#model/core/generated.ts';
+import type { JobRun, Service, Stack, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { neededImages } from '#plan/images/needed-images.ts';
 import { imageSourcesFor } from '#plan/images/sources.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { buildsServiceOf } from '#plan/network/firewall/build-network.ts';
 import { RestoringCluster } from '#plan/moves/testing/restoring-cluster.ts';
 
 const [first, second] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) as [string, string];
@@ -329,4 +330,15 @@ test("a deployer's build runs only on a node that allows its stack, and its orde
     cluster.builds().map(({ app, node_id: node }) => [node, app?.run.by_deployer]),
     [['n2', true]],
   );
+});
+
+test("the order of a clone's build leads to the bridge for such builds, whatever its service says", () => {
+  const serviceFor = (clone: Stack['clone']) => {
+    const cluster = new BuildingCluster([]);
+    cluster.put('stack', { stack: 'staging', ...(clone && { clone }) }, 'staging');
+    return buildsServiceOf(cluster.deploy(built({ name: 'staging-db', stack: 'staging' })).builds()[0]?.app?.run);
+  };
+  assert.equal(serviceFor({ of: 'shop' }), '_clone_builds');
+  assert.equal(serviceFor({ of: 'shop', allows_internet: true }), '_builds');
+  assert.equal(serviceFor(undefined), '_builds');
 });

@@ -5,6 +5,7 @@
 import type { Node, Service, ServiceRevision, VolumeOrder } from '#model/core/generated.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
+import { isWithoutInternet } from '#model/stacks/clones.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -188,11 +189,13 @@ function orderBuild(
   const { image_digest: base, revision, spec } = known;
   // The script gets neither variables nor secrets of the service.
   const { build, by_deployer: isByDeployer, image, sandbox } = runOfRevision(service, spec);
+  const isConfined = isWithoutInternet(context.snapshot.tables.stacks.get(stack ?? '')?.record);
   const run = {
     ...(image !== undefined && { image }),
     ...(build && { build }),
     ...(sandbox && { sandbox }),
     ...(isByDeployer && { by_deployer: true }),
+    ...(isConfined && { internal: true, isolated: true }),
   };
   const app = {
     service: name,

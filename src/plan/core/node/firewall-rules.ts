@@ -55,6 +55,8 @@ export interface BridgeRule {
   hasMetadata?: boolean;
   /** They reach only these TCP and UDP ports of the machine. Absent: all that it opens to the network. */
   onlyPorts?: readonly number[];
+  /** If it is set, they reach only DNS, the web servers of the internet, and these TCP ports at IPv4 addresses. */
+  onlyWebAnd?: readonly Port[];
 }
 
 /** A service that calls by name from the host network. */

@@ -431,8 +431,10 @@ export interface NodeSnapshot {
   portsInUse?: readonly NewPort[];
   /** The copies of volumes on which no app starts. */
   marks?: MarkViews;
-  /** The node has an order to build an image. */
-  hasBuilds?: boolean;
+  /** The owners of the bridges on which the node has an image to build. */
+  buildsServices?: readonly string[];
+  /** The setting `builds.clone_destinations`, each as `address:port`. */
+  cloneDestinations?: readonly string[] | undefined;
   /** Of the services with assignments, or with a route that needs one. */
   grants: readonly Grant[];
   assignments: readonly Assignment[];

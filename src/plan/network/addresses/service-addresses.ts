@@ -8,6 +8,10 @@ import type { UnitNetwork } from '#plan/core/unit.ts';
 
 /** Owns the bridge of builds. No service can have this name. */
 export const buildsService = '_builds';
+/** Owns the bridge of the builds of clones. */
+export const cloneBuildsService = '_clone_builds';
+
+export type BuildsService = typeof buildsService | typeof cloneBuildsService;
 
 type Networks = Pick<NodeSnapshot, 'networks'>;
 

@@ -17,7 +17,13 @@ import type {
 import type { FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodePort, portTableOf } from '#plan/network/ports/port-table.ts';
 import { ownUsersOf } from '#plan/network/ports/port-users.ts';
-import { buildsService, needsMesh, networkOf, portOf } from '#plan/network/addresses/service-addresses.ts';
+import {
+  buildsService,
+  cloneBuildsService,
+  needsMesh,
+  networkOf,
+  portOf,
+} from '#plan/network/addresses/service-addresses.ts';
 import { meshProcessOf, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { reachesMetadata } from './cloud-metadata.ts';
@@ -131,13 +137,22 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
     const sidecar = ipv6 && networkOf(snapshot, service)?.gateway;
     const isInternal = internalServices.has(service);
     const hasMetadata = reachesMetadata(snapshot, service);
-    const buildRules = service === buildsService && { onlyPorts: portsForBuilds(snapshot) };
+    const buildRules = buildRulesOf(snapshot, service);
     const isolation = isolated.includes(service) && { isIsolated: true };
     return [
       { bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...buildRules, ...isolation },
     ];
   });
   return rules.sort((a, b) => (a.bridge < b.bridge ? -1 : 1));
+}
+
+/** Returns the limits of a bridge for builds; none for any other bridge. */
+function buildRulesOf(snapshot: NodeSnapshot, service: string): Pick<BridgeRule, 'onlyPorts' | 'onlyWebAnd'> {
+  if (service === buildsService) return { onlyPorts: portsForBuilds(snapshot) };
+  if (service !== cloneBuildsService) return {};
+
+  const { cloneDestinations = [] } = snapshot;
+  return { onlyWebAnd: cloneDestinations.map((text) => ({ address: text.replace(/:\d+$/, ''), port: portOf(text) })) };
 }
 
 /**

@@ -25,7 +25,7 @@ import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile } from '#plan/core/node/sidecar-config.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
-import { buildsService } from '#plan/network/addresses/service-addresses.ts';
+import { buildsService, cloneBuildsService } from '#plan/network/addresses/service-addresses.ts';
 import { buildNetworkOf } from './build-network.ts';
 
 const planFilter = (snapshot: NodeSnapshot) => planFirewall(snapshot, localInstancesOf(snapshot));
@@ -679,17 +679,21 @@ test("a bridge reaches a cloud's metadata only while all its containers ask for 
 test('a build waits for a bridge of its own and for its rules, and the bridge ends with the last build', () => {
   const kinds = (snapshot: NodeSnapshot) =>
     planNode(snapshot).actions.flatMap((action) => (action.key === `network/${buildsService}` ? action.kind : []));
-  const without = node({}, {}, { hasBuilds: true });
-  assert.deepEqual([kinds(without), buildNetworkOf(without)], [['ensure_network'], undefined]);
+  const without = node({}, {}, { buildsServices: [buildsService] });
+  assert.deepEqual([kinds(without), buildNetworkOf(without, buildsService)], [['ensure_network'], undefined]);
   const networks = { known: true, value: [network(buildsService)] } as const;
   const unguarded = { ...without, networks };
-  assert.deepEqual([kinds(unguarded), buildNetworkOf(unguarded)], [[], undefined]);
+  assert.deepEqual([kinds(unguarded), buildNetworkOf(unguarded, buildsService)], [[], undefined]);
   const rules = planned(unguarded) ?? assert.fail();
   assert.partialDeepStrictEqual(rules.bridges, [{ bridge: `br-${buildsService}`, hasMetadata: false }]);
-  const guarded = node({ table: 'current', written: { rules, range } }, {}, { hasBuilds: true, networks });
-  assert.deepEqual(buildNetworkOf(guarded), { name: `net-${buildsService}` });
-  const ended = { ...guarded, hasBuilds: false };
-  assert.deepEqual([kinds(ended), buildNetworkOf(ended)], [['remove_network'], undefined]);
+  const guarded = node(
+    { table: 'current', written: { rules, range } },
+    {},
+    { buildsServices: [buildsService], networks },
+  );
+  assert.deepEqual(buildNetworkOf(guarded, buildsService), { name: `net-${buildsService}` });
+  const ended = { ...guarded, buildsServices: [] };
+  assert.deepEqual([kinds(ended), buildNetworkOf(ended, buildsService)], [['remove_network'], undefined]);
 });
 
 test('of the ports of its machine, a build reaches only DNS, routes and published ports, but none of the cluster', () => {
@@ -699,11 +703,25 @@ test('of the ports of its machine, a build reaches only DNS, routes and publishe
   const snapshot = node(
     {},
     {},
-    { assignments: [registry], hasBuilds: true, networks, ownPorts: new Map([[2379, 'the store']]) },
+    { assignments: [registry], buildsServices: [buildsService], networks, ownPorts: new Map([[2379, 'the store']]) },
   );
   const table = { revision: 1, listen: [':8443'], routes: [{}] } as NodeSnapshot['caddy']['table'];
   const script = rulesIn({ ...snapshot, caddy: { ...snapshot.caddy, mode: 'managed', table } }) ?? '';
   assert.deepEqual(script.match(/iifname "br-.* ct status ! dnat .*/g), [
     'iifname "br-_builds" ct status ! dnat meta l4proto { tcp, udp } th dport != { 53, 5000, 8443 } reject',
   ]);
+});
+
+test('the build of a clone has a bridge with other rules, and does not start without the firewall', () => {
+  const networks = { known: true, value: [network(cloneBuildsService)] } as const;
+  const building = { buildsServices: [cloneBuildsService], cloneDestinations: ['10.0.0.5:5000'], networks };
+  const unguarded = node({}, {}, building);
+  const rules = planned(unguarded) ?? assert.fail();
+  assert.partialDeepStrictEqual(rules.bridges, [{ onlyWebAnd: [{ address: '10.0.0.5', port: 5000 }] }]);
+  assert.equal(buildNetworkOf(unguarded, cloneBuildsService), undefined);
+
+  const guarded = node({ table: 'current', written: { rules, range } }, {}, building);
+  assert.deepEqual(buildNetworkOf(guarded, cloneBuildsService), { name: `net-${cloneBuildsService}` });
+  const { firewall: _firewall, ...withoutFirewall } = unguarded;
+  assert.match(JSON.stringify(buildNetworkOf(withoutFirewall, cloneBuildsService)), /needs the node's firewall/);
 });

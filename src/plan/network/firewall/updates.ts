@@ -72,7 +72,7 @@ function writableFirewallOf({ firewall, waits }: NodeSnapshot): FirewallView | u
 }
 
 /** Returns the rule that this agent has written for a bridge. */
-function writtenRuleOf(snapshot: NodeSnapshot, bridge: string | undefined): BridgeRule | undefined {
+export function writtenRuleOf(snapshot: NodeSnapshot, bridge: string | undefined): BridgeRule | undefined {
   return writtenRulesOf(snapshot)?.bridges.find((candidate) => candidate.bridge === bridge);
 }
 

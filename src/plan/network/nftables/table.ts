@@ -5,6 +5,7 @@
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/core/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
+import { cloneBuildChains } from './clone-builds.ts';
 import { closedChains } from './closed-apps.ts';
 import {
   hostInputRules,
@@ -440,6 +441,7 @@ function isolationChains(rules: FirewallRules): string[] {
     ...closedChains(rules),
     ...internalChains(rules),
     ...metadataChains(rules),
+    ...cloneBuildChains(bridges),
     framesChain(rules),
     ...masqueradeChains(),
     errorsChain(),

@@ -25,7 +25,6 @@ import type { UnitNetwork } from '#plan/core/unit.ts';
 import { arePortsPending, isTablePending } from '#plan/network/firewall/updates.ts';
 import { addressesInUse, takenAddresses } from '#plan/network/ports/port-table.ts';
 import {
-  buildsService,
   controlAddress,
   hostPort,
   ipv6NetworkOf,
@@ -328,7 +327,7 @@ export function planNetworks(snapshot: NodeSnapshot, instances: readonly LocalIn
       servicesWithContainers.add(instance.assignment.service);
   const staying = onBridges.filter((instance) => !isLeaving(instance)).map((instance) => instance.assignment);
   const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
-  const forBuilds = snapshot.hasBuilds ? [buildsService] : [];
+  const forBuilds = snapshot.buildsServices ?? [];
   for (const service of new Set([...staying.map((assignment) => assignment.service), ...forBuilds])) {
     const ensure = { kind: 'ensure_network', key: `network/${service}`, service } as const;
     if (!networkOf(snapshot, service))

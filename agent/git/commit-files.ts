@@ -15,7 +15,8 @@ import { maxSecretBytes } from '#model/secrets/secrets.ts';
 import { type GitRemote, type RepositoryFile, repositoryRoot } from '#model/stacks/git.ts';
 import { addListing, checkLink, findEntry, matchesPattern, type TreeEntry } from '#plan/stacks/git-tree.ts';
 import { logoUrlOf, maxLogoBytes } from '#plan/stacks/logos.ts';
-import { parseSubmodules, submoduleRemote } from '#plan/stacks/submodules.ts';
+import { parseSubmodules, submoduleRemote, urlWithCredentials } from '#plan/stacks/submodules.ts';
+import { succeeds } from '#platform/promises.ts';
 import { type GitRun, runGit, startGit } from './program.ts';
 
 /** A commit that is on the builder's disk. */
@@ -24,7 +25,7 @@ export interface FetchedCommit extends Pick<GitRun, 'directory' | 'signal'> {
   commit: string;
 }
 
-type FetchSubmodule = (remote: GitRemote, commit: string) => Promise<FetchedCommit>;
+export type FetchSubmodule = (remote: GitRemote, commit: string) => Promise<FetchedCommit>;
 
 const block = 512;
 const maxReadBytes = 2 ** 20;
@@ -213,6 +214,22 @@ export class CommitFiles {
       yield Buffer.alloc((block - (size % block)) % block);
     }
     yield Buffer.alloc(2 * block);
+  }
+
+  /**
+   * Checks whether the commit has a submodule, also a nested one, that gets the credentials for this URL. It fetches
+   * submodules only as deep as needed, and skips those that it can't read.
+   */
+  async usesCredentialsFor(url: string): Promise<boolean> {
+    // The loop also visits the commits that it adds.
+    for (const [root, { remote }] of this.#commits) {
+      const urls = await this.#submoduleUrls(root);
+      if (urls.values().some((text) => urlWithCredentials(remote, text) === url)) return true;
+
+      const submodules = [...this.#tree.values()].filter((entry) => entry.kind === 'submodule' && entry.root === root);
+      for (const submodule of submodules) await succeeds(this.#addSubmodule(submodule));
+    }
+    return false;
   }
 
   /** Returns the entry that a path leads to, and fetches the submodules on its way. */

@@ -415,6 +415,32 @@ test('a submodule gets the token on the same server even if its URL is for SSH, 
   assert.deepEqual([...new Set(logins)], [undefined]);
 });
 
+test('a pull request gets the token only for the submodules that its base branch has, even nested ones', async () => {
+  const vault = await git.push('vault', { a: 'private' });
+  const icons = await git.push('icons', { a: 'icons' });
+  const theme = await git.push('theme', withSubmodules({ icons: ['../icons.git', icons] }));
+  const hostileTheme = await git.push('theme', withSubmodules({ loot: ['../vault.git', vault] }));
+  const commit = await git.push(
+    'site',
+    withSubmodules({
+      theme: ['../theme.git', theme],
+      loot: ['../vault.git', vault],
+      nested: ['../theme.git', hostileTheme],
+    }),
+  );
+  await git.push('site', withSubmodules({ broken: ['../missing.git', theme], skin: [git.httpsUrl('theme'), theme] }));
+  const read = (remote: GitRemote, path: string) =>
+    repositories.withCommit({ stack: 'shop', remote, commit }, context.signal, async (files) =>
+      String(await files.read(`/repository/${path}/a`)),
+    );
+  assert.equal(await read(remoteOf('site'), 'loot'), 'private');
+
+  const remote = { ...remoteOf('site'), base_ref: 'main' };
+  assert.equal(await read(remote, 'theme/icons'), 'icons');
+  for (const path of ['loot', 'nested/loot'])
+    await assert.rejects(read(remote, path), { code: 'invalid_argument', message: /only for the submodules of/ });
+});
+
 test('a submodule is read with the deploy key, and from a server with protocol 0 even if no branch ends at it', async () => {
   const inner = await git.push('pinned', { a: '1' });
   await git.push('pinned', { a: '2' });

@@ -8,19 +8,20 @@ import PQueue from 'p-queue';
 import { withRoom } from '#agent/core/disk-room.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { builderRole, type GitRemote, isCommitId } from '#model/stacks/git.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
 import { gitLimits } from '#plan/stacks/git-failures.ts';
+import { hasCredentials } from '#plan/stacks/submodules.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { NodePorts } from '#platform/ports.ts';
 import { succeeds } from '#platform/promises.ts';
-import { CommitFiles, type FetchedCommit } from './commit-files.ts';
+import { CommitFiles, type FetchedCommit, type FetchSubmodule } from './commit-files.ts';
 import { gitUid, runGit } from './program.ts';
-import { fetchCommit, fetchSubmodule } from './server.ts';
+import { fetchCommit, fetchSubmodule, resolveRef } from './server.ts';
 
 export interface RepositoriesOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId' | 'store'> {
   directory: string;
@@ -62,6 +63,22 @@ const remove = (directory: string): Promise<void> =>
 /** Checks what was fetched against its checksums. */
 const verify = 'git log -1 --format= "$1" --; git verify-pack objects/pack/*.idx';
 
+/** Returns a `fetch` for the submodules of a pull request. It sends credentials only where its base branch does. */
+function limitedToBase(fetch: FetchSubmodule, openBase: () => Promise<CommitFiles>): FetchSubmodule {
+  let base: CommitFiles | undefined;
+  return async (remote, commit) => {
+    if (!hasCredentials(remote)) return fetch(remote, commit);
+    base ??= await openBase();
+    if (await base.usesCredentialsFor(remote.url)) return fetch(remote, commit);
+
+    return fetch({ url: remote.url }, commit).catch((thrown: unknown) => {
+      if (asPhotonError(thrown).code !== 'git_denied') throw thrown;
+      const problem = "it is not public, and a preview gets the token only for the submodules of the stack's branch";
+      throw new PhotonError('invalid_argument', problem, { next: 'Add the submodule to that branch first' });
+    });
+  };
+}
+
 export class Repositories {
   readonly #options: RepositoriesOptions;
   /** The least recently used one is first. */
@@ -92,7 +109,7 @@ export class Repositories {
    * `git_unreachable`. Otherwise throws as `Repository` of src/ops/stacks.
    */
   async withCommit<T>(
-    { commit, remote, stack }: Source,
+    { commit, remote: { base_ref: baseRef, ...remote }, stack }: Source,
     signal: AbortSignal,
     use: (files: CommitFiles) => Promise<T>,
   ): Promise<T> {
@@ -106,11 +123,14 @@ export class Repositories {
       return { remote: source.remote, commit: source.commit, directory: found.cached.directory, signal };
     };
 
+    const openSubmodule: FetchSubmodule = (remote, commit) => open({ stack, remote, commit }, fetchSubmodule);
+    const openFiles = async (commit: string, fetch: FetchSubmodule): Promise<CommitFiles> =>
+      CommitFiles.open(await open({ stack, remote, commit }, fetchCommit), fetch);
+    const openBase = async () => openFiles((await resolveRef(remote, signal, baseRef)).commit, openSubmodule);
+
     try {
-      const fetched = await open({ stack, remote, commit }, fetchCommit);
-      return await use(
-        await CommitFiles.open(fetched, (remote, commit) => open({ stack, remote, commit }, fetchSubmodule)),
-      );
+      const fetch = baseRef === undefined ? openSubmodule : limitedToBase(openSubmodule, openBase);
+      return await use(await openFiles(commit, fetch));
     } catch (thrown) {
       for (const found of held) await this.#refuseDamaged(found, signal);
       throw thrown;

@@ -1125,7 +1125,8 @@ test('a preview follows its pull request with no secret or role of its parent, a
   assert.deepEqual(Object.keys(values), ['DB_PASSWORD']);
   assert.notEqual(values['DB_PASSWORD'], 'of-production');
   assert.equal(await readRecord(api, 'secret', [preview, gitSecret(preview, 'token').name]), undefined);
-  assert.ok(git.requests.every((request) => request.stack !== preview || request.remote.token === 'token-of-shop'));
+  for (const { remote } of git.requests.filter((request) => request.stack === preview))
+    assert.deepEqual(remote, { url, token: 'token-of-shop', base_ref: 'main' });
   assert.deepEqual((await readRecord(api, 'deployment', [preview, '1']))?.roles, [
     { role: 'deployer', stack: preview },
   ]);

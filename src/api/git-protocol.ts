@@ -58,8 +58,9 @@ const isTexts = (value: unknown, maxLength: number): boolean =>
   Array.isArray(value) && value.length <= maxLength && value.every(isText);
 
 export function isGitRemote(value: unknown): value is GitRemote {
-  const { host_key: hostKey, private_key: key = '', token = '', url } = isObject(value) ? value : {};
+  const { base_ref: baseRef, host_key: hostKey, private_key: key = '', token = '', url } = isObject(value) ? value : {};
   const isSecret = (value: unknown): boolean => isText(value) && value.length <= 16_384 && !value.includes('\0');
+  if (baseRef !== undefined && !isRef(baseRef)) return false;
   return isText(url) && isSecret(key) && isSecret(token) && (hostKey === undefined || isHostKey(hostKey));
 }
 

@@ -23,6 +23,8 @@ export interface GitRemote {
   private_key?: string | undefined;
   /** For SSH: the server's type and key, such as `ssh-ed25519 AAAA…`. */
   host_key?: string | undefined;
+  /** For a pull request, the ref into which it is to be merged. Only the submodules of that get the credentials. */
+  base_ref?: string | undefined;
 }
 
 export interface GitUrl {

@@ -5,6 +5,7 @@ import { gitSecret, type SecretId } from '#model/secrets/secrets.ts';
 import { type GitRemote, parseGitUrl } from '#model/stacks/git.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { hasSecret } from '#ops/store/change.ts';
+import { readRecord } from '#ops/store/read.ts';
 import type { DeployKey } from '#pki/deploy-key.ts';
 import { previewedStackOf } from '#plan/stacks/previews.ts';
 
@@ -36,9 +37,16 @@ export async function remoteOf(
   return text.startsWith(`${url}\n`) ? { url, token: text.slice(url.length + 1) } : { url };
 }
 
-/** Returns the repository that a stack follows. A preview has no credentials of its own, and uses those of its parent. */
-export function followedRemoteOf(context: SecretsContext, record: Stack, git: GitSource): Promise<GitRemote> {
+/**
+ * Returns the repository that a stack follows. A preview has no credentials of its own, and uses those of its parent,
+ * for what the parent's branch reads.
+ */
+export async function followedRemoteOf(context: SecretsContext, record: Stack, git: GitSource): Promise<GitRemote> {
   const parent = previewedStackOf(record);
   if (parent === undefined) return remoteOf(context, record.stack, git);
-  return remoteOf(context.ofPreviewedStack ?? context, parent, git);
+
+  const parentContext = context.ofPreviewedStack ?? context;
+  const base = (await readRecord(parentContext, 'stack', [parent]))?.source?.git;
+  if (base?.url !== git.url) return { url: git.url };
+  return { ...(await remoteOf(parentContext, parent, git)), base_ref: base.ref };
 }

@@ -43,6 +43,20 @@ export function submoduleRemote(parent: GitRemote, text: string): GitRemote {
   return { ...parent, url: serverOf(own).replace('://', `://${login}`) + path };
 }
 
+export function hasCredentials({ private_key: key, token }: GitRemote): boolean {
+  return token !== undefined || key !== undefined;
+}
+
+/** Returns the URL of a submodule of `parent`; undefined if it is invalid, or gets no credentials. */
+export function urlWithCredentials(parent: GitRemote, text: string): string | undefined {
+  try {
+    const remote = submoduleRemote(parent, text);
+    return hasCredentials(remote) ? remote.url : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** Returns a URL up to its path. */
 function serverOf({ path, url }: GitUrl): string {
   return url.slice(0, -path.length);

@@ -1,10 +1,10 @@
 // Rehearsals and previews of a shop with PostgreSQL, whose pull requests are in a real Gitea.
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { after, afterEach, before, test } from 'node:test';
 import { databaseImages } from '#testing/database-images.ts';
 import { type Gitea, startGitea } from '#testing/gitea.ts';
-import { entering } from '#testing/net.ts';
+import { entering, type HostNet, inNet } from '#testing/net.ts';
 import { readRecord } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import type { CommitAttempt, StackStatus } from '#model/core/generated.ts';
@@ -16,7 +16,13 @@ let cluster: InstalledCluster;
 let commands: DatabaseCommands;
 let gitea: Gitea;
 let repository: Awaited<ReturnType<Gitea['createRepository']>>;
+let mailHost: HostNet;
+let mailServer: ChildProcess;
 
+/** A second address of the mail server's host, which only the test's network has. */
+const publicAddress = '203.0.113.9';
+/** The builder lists this port of that address in `builds.clone_destinations`. */
+const registryPort = 5000;
 const appImage = 'localhost/shop:1';
 const password = 'password-of-production';
 const customers = 'ada@example.org\nada@example.org\nbob@example.org';
@@ -29,17 +35,19 @@ RUN mkdir -p /www/cgi-bin && cd /www/cgi-bin && printf '%s\\n' '#!/bin/sh' 'echo
   'psql "$URL" -Atc "SELECT email FROM customers ORDER BY 1" 2>&1' >index.cgi && chmod +x index.cgi
 `;
 
+const database = {
+  image: databaseImages.postgres,
+  environment: { POSTGRES_PASSWORD: '${DB_PASSWORD}' },
+  volumes: ['data:/var/lib/postgresql/data'],
+  healthcheck: { test: ['CMD', 'pg_isready', '--host=127.0.0.1'], interval: '2s' },
+};
+
 /** Returns the compose file of the shop. `more` adds services and top-level keys. */
 function composeOf(migration: string, more: { services?: object; volumes?: object; networks?: object } = {}): string {
   const environment = { URL: 'postgres://postgres:${DB_PASSWORD}@db/postgres' };
   const app = { image: appImage, init: true, environment };
   const services = {
-    db: {
-      image: databaseImages.postgres,
-      environment: { POSTGRES_PASSWORD: '${DB_PASSWORD}' },
-      volumes: ['data:/var/lib/postgresql/data'],
-      healthcheck: { test: ['CMD', 'pg_isready', '--host=127.0.0.1'], interval: '2s' },
-    },
+    db: database,
     migrate: {
       ...app,
       entrypoint: ['sh', '-c', psql(migration, '$$URL')],
@@ -61,10 +69,46 @@ function composeOf(migration: string, more: { services?: object; volumes?: objec
 }
 
 const built = { build: '.', healthcheck: { test: ['CMD', '/busybox', 'true'], interval: '2s' }, init: true };
-const dockerfile = 'FROM scratch\nCOPY busybox version /\nCMD ["/busybox", "sleep", "9999"]\n';
+const gitmodulesOf = (...names: string[]): string =>
+  names.map((name) => `[submodule "${name}"]\npath = ${name}\nurl = ../${name}.git\n`).join('');
+
+/** Returns a Dockerfile that notes in /reached to which servers its build connects. */
+function dockerfile(): string {
+  const servers = {
+    web: `${publicAddress} 443`,
+    registry: `${publicAddress} ${registryPort}`,
+    mail: `${publicAddress} 25`,
+    neighbour: `${mailHost.ip} 443`,
+    production: `${cluster.first.ip} 80`,
+  };
+  const probes = Object.entries(servers).map(([name, at]) => `nc -w 3 ${at} -e true && echo ${name} >>/reached;`);
+  return `FROM scratch
+COPY busybox version theme/colour /
+RUN ["/busybox", "sh", "-c", "/busybox mkdir -p /bin; /busybox --install -s /bin"]
+RUN ${probes.join(' ')} true
+CMD ["/busybox", "sleep", "9999"]
+`;
+}
+
+const readBuilt = (stack: string, path: string): Promise<string> =>
+  cluster.first.must(`docker exec ${containerOf(`${stack}-built`)} /busybox cat ${path}`);
+
+/** Starts a host that greets like a mail server at several ports. */
+async function startMailServer(): Promise<void> {
+  mailHost = await cluster.net.addHost('mail', 51);
+  await inNet(mailHost.netns, 'ip', 'addr', 'add', `${publicAddress}/32`, 'dev', 'eth0');
+  await cluster.first.must(`ip route add ${publicAddress} via ${mailHost.ip}`);
+
+  const [enter, where] = entering(mailHost.netns);
+  const smtp = `for (const port of [25, 443, ${registryPort}])
+    require('net').createServer((socket) => socket.on('error', () => {}).end('220 mail')).listen(port)`;
+  mailServer = spawn(enter, [where, process.execPath, '-e', smtp]);
+}
 
 before(async () => {
-  cluster = await installCluster({ name: 'previews', machines: [{ roles: 'ingress' }] });
+  const agent = { builds: { clone_destinations: [`${publicAddress}:${registryPort}`] } };
+  cluster = await installCluster({ name: 'previews', machines: [{ roles: 'ingress', agent }] });
+  await startMailServer();
   commands = databaseCommands(cluster);
   const { first, net } = cluster;
   const giteaHost = await net.addHost('gitea', 50);
@@ -83,6 +127,7 @@ before(async () => {
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(async () => {
+  mailServer?.kill();
   await gitea?.close();
   await cluster?.stop();
 });
@@ -157,18 +202,23 @@ test("a migration that fails only on production's rows is caught by a rehearsal,
   assert.equal(await productionContainers(), containers);
 });
 
-test('a change that nothing tests fails its rehearsal, and says so', async () => {
+test('a change that nothing tests fails its rehearsal, even if the changed database is healthy', async () => {
   const worker = { image: busyboxImage, init: true, command: ['sleep', '9999'] };
-  const { code, output } = await deployFile(composeOf(createTable, { services: { worker } }), '--rehearse');
+  const db = { ...database, stop_grace_period: '20s' };
+  const { code, output } = await deployFile(composeOf(createTable, { services: { db, worker } }), '--rehearse');
   assert.equal(code, 1);
   assert.match(output, /no job, health check or route tests worker/);
+  assert.match(output, /add\s+a\s+healthcheck\s+to\s+worker/i);
   assert.equal(await readRecord(cluster, 'services/shop-worker'), undefined);
 });
 
 test('a commit with a built image is deployed after its rehearsal, whose clone is deleted', async () => {
+  const theme = await (await gitea.createRepository('theme')).push('Paint it', { colour: 'blue' });
   await repository.push('Add notes', {
     'compose.yaml': composeOf(addColumn, { services: { built } }),
-    Dockerfile: dockerfile,
+    Dockerfile: dockerfile(),
+    '.gitmodules': gitmodulesOf('theme'),
+    theme: { submodule: theme },
     busybox: Buffer.from(await cluster.first.must('base64 -w0 /bin/busybox'), 'base64'),
     version: 'main',
   });
@@ -185,13 +235,7 @@ test('a commit with a built image is deployed after its rehearsal, whose clone i
   await untilDeleted('shop-rehearsal');
 });
 
-test("a hostile preview reaches neither production's data nor a mail server, and a fork gets none", async (t) => {
-  const mailHost = await cluster.net.addHost('mail', 51);
-  const [enter, where] = entering(mailHost.netns);
-  const smtp = "require('net').createServer((socket) => socket.on('error', () => {}).end('220 mail')).listen(25)";
-  const mailServer = spawn(enter, [where, process.execPath, '-e', smtp], { signal: t.signal });
-  mailServer.on('error', () => undefined);
-
+test("a hostile preview reaches neither production's data nor a mail server, and a fork gets none", async () => {
   await commands.ctl('stack', 'previews', 'shop', 'on', '--limit', '1');
   await repository.git('switch', '--create', 'hostile');
   const thief = { image: appImage, init: true, entrypoint: ['sleep', '9999'], environment: ['DB_PASSWORD'] };
@@ -231,12 +275,24 @@ test("a hostile preview reaches neither production's data nor a mail server, and
   assert.ok(!(await commands.inApp('shop-pr-1-thief', 'env')).includes(password));
 });
 
+test("a preview's build reaches the web and the listed registry, but neither a mail server nor production", async () => {
+  assert.equal(await readBuilt('shop', '/reached'), 'web\nregistry\nmail\nneighbour\nproduction\n');
+  assert.equal(await readBuilt('shop-pr-1', '/reached'), 'web\nregistry\n');
+});
+
+test("a preview gets the private submodule of the stack's branch, and no other repository", async () => {
+  assert.equal(await readBuilt('shop-pr-1', '/colour'), 'blue');
+
+  const vault = await (await gitea.createRepository('vault')).push('Keep it', { key: 'private' });
+  const changes = { '.gitmodules': gitmodulesOf('theme', 'vault'), vault: { submodule: vault } };
+  assert.equal((await outcomeOf('shop-pr-1', await repository.push('Read the vault', changes))).state, 'failed');
+  assert.match(await commands.ctl('stack', 'status', 'shop-pr-1'), /submodule\s+"vault":\s+it\s+is\s+not\s+public/);
+  await repository.git('reset', '--hard', 'HEAD^');
+});
+
 test('each push updates a preview, and one that asks for more than a clone may have fails', async () => {
   await previewUrlOf('shop-pr-1', await repository.push('Change it', { version: 'second' }));
-  assert.equal(
-    await cluster.first.must(`docker exec ${containerOf('shop-pr-1-built')} /busybox cat /version`),
-    'second',
-  );
+  assert.equal(await readBuilt('shop-pr-1', '/version'), 'second');
 
   const thief = { image: busyboxImage, network_mode: 'host', volumes: ['loot:/loot'] };
   const compose = composeOf(addColumn, {

@@ -316,7 +316,7 @@ roles:
   'high-availability': {
     summary: 'survive the loss of a machine',
     aliases: ['ha', 'failover', 'floating-address'],
-    text: 'You need three nodes, a control plane on all of them, at least two replicas of each app, and a floating address for your domains. Data in a volume is on one node: use a replicated database, or backups.',
+    text: 'You need three nodes, a control plane on all of them, at least two replicas of each app, and a floating address for your domains. Data in a volume is on one node: use a replicated database, or have its backup restored automatically (`explain recover`).',
     examples: {
       'Run the control plane on three machines': 'cluster control-plane add 10.0.0.2 10.0.0.3',
       'Add a line such as floating_address: 10.0.0.100': 'edit cluster',
@@ -325,6 +325,20 @@ roles:
     },
     fields: ['cluster.floating_address'],
     guides: ['high-availability'],
+  },
+  recover: {
+    summary: 'restore an app automatically if its machine is lost',
+    aliases: ['automatic-restore'],
+    text: 'The controller then restores the newest backup of the app on another machine, unless that backup is older than `max_age_s`. Later writes are lost, so choose a backup each minute. This needs a target on S3 or SFTP, and a controller on another machine. An outage of the store then stops the app.',
+    compose: `${web('volumes: ["data:/var/lib/app"]')}
+volumes:
+  data:
+x-photoncloud:
+  backup: { schedule: "* * * * *" }
+  recover: { max_age_s: 300 }`,
+    examples: { 'See how much each app would lose now': 'doctor availability' },
+    fields: ['service.recover'],
+    guides: ['node-failure'],
   },
   recovery: {
     summary: 'restore the cluster after its only controller is lost',

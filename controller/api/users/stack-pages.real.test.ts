@@ -550,7 +550,7 @@ test('each step of the setup leads to where it is done, and a search finds an ap
   assert.equal(await cards.getAttribute('aria-label'), 'wiki');
 });
 
-test('one button backs up a whole app, and one restores it', async () => {
+test('one button backs up a whole app, one verifies that backup, and one restores it', async () => {
   const at = '2026-12-01T00:00:00Z';
   const run = { image: 'wiki:1', volumes: [{ source: 'wiki_data', target: '/data' }] };
   const slot = { service: 'wiki-web', slot: '0', node_id: 'n1', sources: ['wiki_data'], created_at: at };
@@ -564,7 +564,7 @@ test('one button backs up a whole app, and one restores it', async () => {
     run,
   });
   await api.put(keyOf('demo', 'volume', 'wiki-web', '0'), slot);
-  const newRecord = async (kind: 'move' | 'stack-backup') => {
+  const newRecord = async (kind: 'backup-request' | 'move' | 'stack-backup') => {
     const { key, value } = await waitFor(
       `the ${kind}`,
       async () => (await api.store.list(prefixOf('demo', kind))).kvs[0],
@@ -588,6 +588,11 @@ test('one button backs up a whole app, and one restores it', async () => {
     snapshots,
   });
   await api.put(key, { ...record, ended_at: at, parts: [{ service: 'wiki-web', slot: 0, sources: slot.sources }] });
+
+  await page.getByRole('region', { name: 'Whole app' }).getByRole('button', { name: 'Verify' }).click();
+  await submit(page, 'Verify', 'The verification is requested');
+  const { record: request } = await newRecord('backup-request');
+  assert.partialDeepStrictEqual(request, { service: 'wiki-web', task: 'verify', snapshot: '4bba301e' });
 
   await fillIn(page, 'Restore the app', {});
   await dialog().getByRole('button', { name: 'Restore the app' }).click();

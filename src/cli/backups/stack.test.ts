@@ -3,6 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { stackProject } from '#cli/testing/stack-project.ts';
 import { expect, run } from '#cli/testing/users.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { verifyStackBackup } from '#ops/backups/stacks.ts';
 import { restoreStack } from '#ops/stacks/restore.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { putAlive } from '#ops/testing/agents.ts';
@@ -132,4 +133,15 @@ test('a stack with a single part gets its newest backup, whichever run has made 
 
   await expect(run(context, ['backup', 'restore', 'shop']), 2, /the backup 0000000a of shop-db\/0 from/);
   await expect(run(context, ['backup', 'restore', 'shop', '5f0c1a2e']), 2, /the backup 5f0c1a2e from/);
+});
+
+test("the verification of a stack's backup requests that of each part", async (t) => {
+  const { context } = await start(t);
+  await assert.rejects(verifyStackBackup(context, { stack: 'shop', backup: 'other' }), /no complete backup other/);
+  await verifyStackBackup(context, { stack: 'shop' });
+  const requests = await readRecords(context, 'backup-request');
+  assert.deepEqual(
+    requests.map(({ service, snapshot, task }) => `${task} ${service} ${snapshot}`),
+    ['verify shop-db 00000000', 'verify shop-shop 00000001'],
+  );
 });

@@ -6,7 +6,6 @@ import { age } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { ListedStackBackup } from '#ops/backups/stacks.ts';
 import type { StackRestoreInput } from '#ops/stacks/restore.ts';
-import { slotName } from '#plan/volumes/move-record.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { showActivities, showActivity } from '#cli/activities/show.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -26,18 +25,7 @@ export async function backUpStack(context: Context, stack: string, pause: boolea
 
 /** Verifies each part of a stack's backup, by default of its newest complete one. Returns the exit code. */
 export async function verifyStack(context: Context, stack: string, id: string | undefined): Promise<number> {
-  const backups = await readBackups(context, stack);
-  const backup = backups.find(({ backup_id: found, state }) => state === 'complete' && found === (id ?? found));
-  if (!backup)
-    throw new PhotonError('not_found', `the stack ${stack} has no complete backup${id === undefined ? '' : ` ${id}`}`, {
-      next: advise`To list its backups: ${commandFor('listBackups', { slots: stack })}`,
-    });
-
-  const requests = await Promise.all(
-    backup.parts.map((part) =>
-      context.ops.runBackup({ slots: slotName(part), task: 'verify', snapshot: part.snapshot?.id }),
-    ),
-  );
+  const requests = await context.ops.verifyStackBackup({ stack, backup: id });
   printResult(context, requests, () => undefined);
   const ids = requests.map(({ request }) => ({ kind: 'backup-request', name: request }) as const);
   return showActivities(context, ids);

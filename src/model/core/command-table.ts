@@ -154,6 +154,7 @@ export const operationCommands = {
   runBackup: ['backup run', { slots: arg }],
   runStackBackup: ['backup run', { stack: arg, pause: toggle('--pause') }],
   testBackupTarget: ['backup target test', { name: arg }],
+  verifyStackBackup: ['backup verify', { stack: arg, backup: optionalArg }],
 
   // Databases
   allowDatabases: ['db allow', { server: arg, stack: arg }],

@@ -1,4 +1,4 @@
-// Requests and lists the backups of whole stacks.
+// Requests, verifies and lists the backups of whole stacks.
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { StackBackup } from '#model/core/generated.ts';
@@ -19,6 +19,8 @@ import {
   type WholeBackup,
   whyIncomplete,
 } from '#plan/backups/stack-backups.ts';
+import { slotName } from '#plan/volumes/move-record.ts';
+import { runBackup } from './backups.ts';
 
 /** The backup of a stack, with the snapshots of its parts. */
 export interface ListedStackBackup extends Omit<StackBackup, 'parts'> {
@@ -63,6 +65,29 @@ function listed(backup: WholeBackup): ListedStackBackup {
   return isComplete
     ? { ...fields, state: 'complete' }
     : { ...fields, state: 'incomplete', problem: whyIncomplete(backup) };
+}
+
+/**
+ * Requests the verification of each part of a stack's backup, by default of its newest complete one. Each `request` is
+ * the name of an activity. Throws `not_found`.
+ * @role deployer for stacks, changes
+ */
+export async function verifyStackBackup(
+  context: OpContext,
+  { backup: id, stack }: { stack: string; backup?: string | undefined },
+): Promise<{ request: string }[]> {
+  const backups = await listStackBackups(context, { stack });
+  const backup = backups.find(({ backup_id: found, state }) => state === 'complete' && found === (id ?? found));
+  if (!backup)
+    throw new PhotonError('not_found', `the stack ${stack} has no complete backup${id === undefined ? '' : ` ${id}`}`, {
+      next: advise`To list its backups: ${commandFor('listBackups', { slots: stack })}`,
+    });
+
+  return Promise.all(
+    backup.parts.map((part) =>
+      runBackup(context, { slots: slotName(part), task: 'verify', snapshot: part.snapshot?.id }),
+    ),
+  );
 }
 
 /**

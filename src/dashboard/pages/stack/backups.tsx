@@ -1,4 +1,4 @@
-// The backups of a whole stack, and the actions that make and restore one.
+// The backups of a whole stack, and the actions that make, verify and restore one.
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { describeInstant } from '#model/backups/words.ts';
@@ -43,7 +43,13 @@ export function StackBackups({ stack }: { stack: string }) {
           {
             title: 'Actions',
             kind: 'actions',
-            cell: (backup) => backup.state === 'complete' && <Restore backup={backup} />,
+            cell: (backup) =>
+              backup.state === 'complete' && (
+                <>
+                  <Verify backup={backup} />
+                  <Restore backup={backup} />
+                </>
+              ),
           },
         ]}
       />
@@ -79,6 +85,28 @@ function State({ is_checked: isChecked, problem = '', state }: Backup) {
     <>
       <Status tone="bad">Incomplete</Status> <Sentence text={problem} />
     </>
+  );
+}
+
+function Verify({ backup: { at, backup_id: id, stack } }: { backup: Backup }) {
+  const input = { stack, backup: id };
+  const time = new Date(at).toLocaleString();
+  const notes = ['the nodes restore each part to a scratch volume, and check it; the app keeps running'];
+  return (
+    <Action
+      label="Verify"
+      title={`Verify the backup of ${time}`}
+      operation="verifyStackBackup"
+      input={input}
+      stack={stack}
+      changes={[{ subject: `backups of ${stack}`, action: 'update', notes }]}
+      command={commandLine('verifyStackBackup', input)}
+      showResult={() => (
+        <Notice tone="busy" title="The verification is requested">
+          <p>The list of backups shows its result.</p>
+        </Notice>
+      )}
+    />
   );
 }
 

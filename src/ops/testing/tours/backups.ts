@@ -98,6 +98,7 @@ export const tour: Tour = async (ops, context) => {
   }
 
   await assert.rejects(ops.runStackBackup(context, { stack: 'none' }), { code: 'not_found' });
+  await assert.rejects(ops.verifyStackBackup(context, { stack: 'none' }), /has no complete backup/);
   assert.deepEqual(await ops.listStackBackups(context, {}), []);
 
   await assert.rejects(ops.deleteBackups(context, { which: 'damaged' }), /this deletes 1 damaged backup of db/);

@@ -94,4 +94,15 @@ const backUpAndRestoreStack: Tour = async (ops, context) => {
   const move = (await findMove()) ?? assert.fail();
   await put('move', ['wiki-app', move.move_id], { ...move, phase: 'failed', ended_at: at });
   assert.equal((await settle(context, restoring)).result.outcome, 'failed');
+
+  const whole = { stack: 'wiki', backup_id: 'whole', trigger: 'user', created_at: at, ended_at: at };
+  const parts = [{ service: 'wiki-app', slot: 0, sources: slot.sources }];
+  await put('stack-backup', ['wiki', 'whole'], { ...whole, parts });
+  await put('backup', ['wiki-app', '0'], {
+    ...slot,
+    stack: 'wiki',
+    repository: 'demo/wiki/wiki-app/0',
+    snapshots: snapshots.map((snapshot) => ({ ...snapshot, run: 'wiki/whole' })),
+  });
+  assert.equal((await ops.verifyStackBackup(context, { stack: 'wiki' })).length, 1);
 };

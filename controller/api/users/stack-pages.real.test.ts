@@ -15,7 +15,7 @@ import { startDashboard } from '#testing/dashboard.ts';
 import { act, fillIn, submit } from '#testing/forms.ts';
 import { waitFor } from '#testing/scratch.ts';
 import { revisionOf } from '#model/apps/revision.ts';
-import type { Service, Stack } from '#model/core/generated.ts';
+import type { Deployment, Service, Stack } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { builderRole } from '#model/stacks/git.ts';
 import { MemoryAgents, putAlive } from '#ops/testing/agents.ts';
@@ -78,6 +78,7 @@ const stored = async <T>(kind: 'service' | 'stack', name: string) =>
   JSON.parse((await api.store.get(keyOf('demo', kind, name))).kv?.value ?? '{}') as Partial<T>;
 const compose = (tag: number, more = '') =>
   `services:\n  web:\n    image: localhost/web:${tag}\n    expose: [8080]\n    environment: { MODE: demo }\n${more}`;
+const withVolume = (tag: number) => compose(tag, '    volumes: [data:/data]\nvolumes: { data: null }\n');
 
 const confirm = (label: string) => submit(page, label);
 
@@ -603,4 +604,35 @@ test('one button backs up a whole app, one verifies that backup, and one restore
   await dialog()
     .getByText(/the disk is full/)
     .waitFor();
+});
+
+test('after the backup before an update has failed, the dialog that deploys offers to take none', async () => {
+  const at = '2099-01-01T00:00:00Z';
+  const noBackup = () => dialog().getByLabel(/^Take no backup first/);
+  const openEdit = async (tag: number): Promise<void> => {
+    await visit('/stacks/files/edit');
+    await field('Content of compose.yaml').fill(withVolume(tag));
+    await fillIn(page, 'Deploy', {});
+    await dialog().getByText(`localhost/web:${tag}`).waitFor();
+  };
+  const backsUp = async (number: number) => {
+    const { kv } = await api.store.get(keyOf('demo', 'deployment', 'files', String(number)));
+    return (JSON.parse(kv?.value ?? '') as Deployment).backs_up;
+  };
+  await visit('/deploy?from=file&stack=files');
+  await field('Compose file').fill(withVolume(1));
+  await act(page, 'Deploy');
+
+  await openEdit(2);
+  assert.equal(await noBackup().count(), 0);
+  await confirm('Deploy');
+  assert.deepEqual(await backsUp(2), ['files-web']);
+
+  const backup = { stack: 'files', backup_id: 'deploy-2', trigger: 'deployment', before: 2, created_at: at };
+  await api.put(keyOf('demo', 'stack-backup', 'files', 'deploy-2'), { ...backup, ended_at: at, problem: 'no space' });
+  await openEdit(3);
+  await noBackup().check();
+  await dialog().getByText('--no-backup').waitFor();
+  await confirm('Deploy');
+  assert.equal(await backsUp(3), undefined);
 });

@@ -8,7 +8,9 @@ import { noteChanges } from '#dashboard/api/live.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/api/types.ts';
 import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
+import { CheckField } from './fields.tsx';
 import { Failure } from './layout.tsx';
+import { useNoBackup } from './no-backup.ts';
 import { Outcome, useDryRun } from './review.tsx';
 import { useRevocations } from './revocations.tsx';
 import { Command } from './text.tsx';
@@ -198,9 +200,11 @@ function Requests({
 
 /** Shows the dialog in which the user reviews and confirms an action. */
 function Confirmation<N extends OperationName>(props: ActionProps<N>) {
-  const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } =
-    props;
-  const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation(props);
+  const { label, title, changes, look, isIncomplete, children, showError, showResult, onDone, onClose } = props;
+  const noBackup = useNoBackup(props.operation, props.stack);
+  const input = noBackup.isChosen ? { ...props.input, noBackup: true } : props.input;
+  const command = noBackup.isChosen ? `${props.command} --no-backup` : props.command;
+  const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation({ ...props, input });
   const [agreedIds, setAgreedIds] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
@@ -234,6 +238,13 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
         ) : (
           <div className="dialog-body">
             {children}
+            {noBackup.isOffered && (
+              <CheckField
+                label="Take no backup first, since the last one has not succeeded"
+                checked={noBackup.isChosen}
+                onChange={noBackup.setChecked}
+              />
+            )}
             {changes && !(isIncomplete && changes.length === 0) && <Changes changes={changes} />}
             {dryRun && (
               <Outcome dryRun={dryRun} isBrief>

@@ -1,7 +1,6 @@
 // WordPress with `recover` and a backup each minute, on a second machine that loses its power while a user writes.
 // Guarantees: the cluster has the default timings, and gets no command between the power cut and the first page.
 import assert from 'node:assert/strict';
-import { stringify } from 'yaml';
 import type { StackBackup } from '#model/core/generated.ts';
 import { readStore } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
@@ -12,7 +11,6 @@ import { Browser } from './browser.ts';
 import { type Stage, startStage } from './stage.ts';
 import { wordpress } from './wordpress.ts';
 
-const settings = { backup: { schedule: '* * * * *' }, recover: { max_age_s: 300 } };
 const postsPath = '/?rest_route=/wp/v2/posts&per_page=100&_fields=title';
 const writeEveryMs = 5000;
 
@@ -32,12 +30,12 @@ export interface Outage {
 
 export const startTwoMachines = (): Promise<Stage> => startStage(wordpress, { hasS3: true, hasWorker: true });
 
-/** Deploys WordPress on the second machine, and logs in. */
-export async function deployOnWorker({ ctl, laptop, projectDir, server }: Stage): Promise<Session> {
+/** Deploys WordPress on the second machine, chooses `recover`, and logs in. */
+export async function deployOnWorker({ ctl, laptop, server }: Stage): Promise<Session> {
   await server.must(`photoncloud-ctl backup target add far https://${s3Host}/backups`, { input: s3Input });
-  await server.write(`${projectDir}/compose.override.yaml`, stringify({ 'x-photoncloud': settings }));
   await ctl('node', 'cordon', server.name);
   await ctl('stack', 'deploy', wordpress.name);
+  await ctl('backup', 'schedule', wordpress.name, '--recover');
   await ctl('node', 'uncordon', server.name);
 
   const browser = new Browser(laptop);

@@ -28,14 +28,19 @@ async function servicesOn(machine: Machine): Promise<string[]> {
 
 test('doctor says how much WordPress would lose, and that it would be restored', async () => {
   assert.deepEqual(await servicesOn(stage.cluster.machine(2)), ['wordpress-db', 'wordpress-web']);
-  await waitFor('the finding', async () => {
+  const finding = /^PASS +data_loss +the stack wordpress would lose the writes of the last (\d+)([sm]), and recover/m;
+  const { backups, match } = await waitFor('the finding', async () => {
+    const before = await readBackups(stage);
     const { stdout } = await stage.server.run('photoncloud-ctl doctor availability');
-    assert.match(
-      stdout,
-      /^PASS +data_loss +the stack wordpress would lose the writes of the last \d+[sm], and recover/m,
-    );
-    return true;
+    const saved = before.filter((backup) => isSavedAfter(backup, 0));
+    assert.ok(saved.length >= 2, 'a later backup must replace the first one');
+    return { backups: saved, match: finding.exec(stdout) ?? assert.fail(stdout) };
   });
+
+  // Both sides grow with the duration of the command, so a slow machine does not change the result.
+  const lossMs = Number(match[1]) * (match[2] === 'm' ? 60_000 : 1000);
+  const sinceBackupMs = Date.now() - Date.parse(backups[0]?.started_at ?? '');
+  assert.ok(lossMs <= sinceBackupMs + 1000, `${match[0]}, but its newest backup began ${sinceBackupMs} ms ago`);
 });
 
 test('after a power cut, WordPress runs on the other machine without a command, with its last backup', async (t) => {

@@ -57,6 +57,7 @@ export interface ComposeInput {
   /** The names of the stack's secrets in the cluster. An inherited default replaces only other external secrets. */
   ownSecrets?: readonly string[];
   overrides?: Stack['overrides'];
+  backupOverrides?: Stack['backup_overrides'];
   profiles: readonly string[];
   files: Files;
   /** The places of relative paths, by absolute path. Without it, they stay paths of the machine. */
@@ -125,9 +126,11 @@ export function convertCompose(input: ComposeInput): Conversion {
   const loader = new Loader(input.files, report, cluster.defaults);
   const project = loadProject(input, { loader, cluster }, collected);
 
-  const topLevel = project ? fieldsOfStack(project.model, report) : {};
+  const topLevel = project ? fieldsOfStack(project.model, input, report) : {};
   const { backup, ofServices } = splitBackup(topLevel.backup, input);
-  const drafts = project ? draftsOf(project, input, { backup: ofServices, recover: topLevel.recover }, report) : [];
+  const maxAgeS = input.backupOverrides?.max_age_s;
+  const recover = maxAgeS === undefined ? topLevel.recover : { max_age_s: maxAgeS };
+  const drafts = project ? draftsOf(project, input, { backup: ofServices, recover }, report) : [];
   const builds = buildsOf(drafts.map(({ scope }) => scope));
   const traefik = traefikRoutesOf(drafts);
   for (const { record } of drafts.filter(({ origins }) => origins.has('routes'))) traefik.delete(record.name);
@@ -358,7 +361,7 @@ function ownerRecordOf({ keys, project }: Scope): string | undefined {
 type StackFields = { [Field in 'backup' | 'recover']?: Service[Field] | undefined };
 
 /** Returns the settings at the top of the file (`x-photoncloud`), which apply to each service. */
-function fieldsOfStack(model: Part, report: Report): StackFields {
+function fieldsOfStack(model: Part, { backupOverrides = {} }: ComposeInput, report: Report): StackFields {
   const part = fieldsOf(model).get('x-photoncloud');
   if (!part) return {};
   const { piece, problems } = checkFields(part);
@@ -371,7 +374,17 @@ function fieldsOfStack(model: Part, report: Report): StackFields {
         'only backup and recover hold for a whole stack; move it to a service',
       );
   for (const { at, path, why } of problems) report('refused', at, `x-photoncloud${path}`, why);
-  return problems.length > 0 ? {} : piece;
+  if (problems.length > 0) return {};
+
+  const replaced = {
+    'backup.schedule': piece.backup?.schedule && backupOverrides.schedule,
+    'backup.enabled': piece.backup?.enabled === false && backupOverrides.schedule,
+    recover: piece.recover && backupOverrides.max_age_s,
+  };
+  for (const [key, isReplaced] of Object.entries(replaced))
+    if (isReplaced)
+      report('note', part, `x-photoncloud.${key}`, 'what backup schedule has set in the cluster replaces it');
+  return piece;
 }
 
 /**

@@ -115,6 +115,7 @@ export { listPreviousData, listVolumes, showVolume } from '#ops/volumes/read.ts'
 export { includeInBackups } from './backups/coverage.ts';
 export { deleteBackups } from './backups/delete.ts';
 export { listBackups, readBackupAccess, runBackup } from './backups/backups.ts';
+export { readBackupSchedule, setBackupSchedule } from './stacks/backup-schedule.ts';
 export { listStackBackups, runStackBackup, verifyStackBackup } from './backups/stacks.ts';
 export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
 export { restoreStack } from '#ops/stacks/restore.ts';

@@ -636,3 +636,35 @@ test('after the backup before an update has failed, the dialog that deploys offe
   await confirm('Deploy');
   assert.equal(await backsUp(3), undefined);
 });
+
+test("a stack's deployer turns recover on and off in one form, and a viewer only sees it", async () => {
+  const own = await logIn({ role: 'deployer', stack: 'files' });
+  const form = own.getByRole('dialog');
+  const section = (on: Page) => on.getByRole('region', { name: 'Backup schedule' });
+  await visit('/stacks/files/data', own);
+  await fillIn(own, 'Change the schedule', {});
+  await form.getByLabel(/^Recover/).check();
+  await form.getByText('recover needs backups on S3 or SFTP').waitFor();
+
+  const storage = { type: 's3', location: 'https://s3.example/bucket' };
+  await api.put(keyOf('demo', 'backup-target', 's3'), { name: 's3', storage, created_at: '2026-12-02T00:00:00Z' });
+  await form.getByLabel('Maximum age of that backup').fill('10m');
+  await form.getByText('With recover, an outage of the store stops the app').waitFor();
+  await checkAccessible(own);
+  await submit(own, 'Change the schedule');
+  await section(own).getByText('from a backup up to 10 minutes old').waitFor();
+  assert.deepEqual((await stored<Service>('service', 'files-web')).recover, { max_age_s: 600 });
+
+  const viewer = await logIn({ role: 'viewer', stack: 'files' });
+  await visit('/stacks/files/data', viewer);
+  await section(viewer).getByText('Each minute').waitFor();
+  assert.equal(await section(viewer).getByRole('button').count(), 0);
+
+  await fillIn(own, 'Change the schedule', {});
+  await form.getByLabel('Schedule', { exact: true }).selectOption('Another schedule');
+  await form.getByLabel('Cron expression').fill('0 3 * * *');
+  await form.getByLabel(/^Recover/).uncheck();
+  await submit(own, 'Change the schedule');
+  await section(own).getByText('Off', { exact: true }).waitFor();
+  assert.deepEqual((await stored<Stack>('stack', 'files')).backup_overrides, { schedule: '0 3 * * *' });
+});

@@ -16,6 +16,7 @@ import { printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { addRestoreCommand } from './restore.ts';
+import { addScheduleCommand } from './schedule.ts';
 import { backUpStack, listOfStack, verifyStack } from './stack.ts';
 import { addTargetCommands } from './target.ts';
 import { showActivities, showActivity } from '#cli/activities/show.ts';
@@ -38,6 +39,7 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
     return verifyStack(context, stack, snapshot);
   });
   addRestoreCommand(group);
+  addScheduleCommand(group);
   group.command('include <name>').run((context, name) => include(context, name, true));
   group.command('exclude <name>').run((context, name) => include(context, name, false));
   group.command('list [service|stack]').run((context, slots) => list(context, slots));

@@ -50,7 +50,7 @@ export function ctl(context: DirectContext, ...args: string[]): Promise<number> 
 }
 
 const deploys =
-  /^(stack (clone|deploy|edit|pull|redeploy)|rollout undo|env (default )?(set|import|share|unshare)|env unset|domain (add|delete)|db (at|de)tach) /;
+  /^(stack (clone|deploy|edit|pull|redeploy)|rollout undo|env (default )?(set|import|share|unshare)|env unset|domain (add|delete)|db (at|de)tach|backup schedule) /;
 
 /** No node runs in these tests, so a command waits for its deployment only if it asks for that. */
 function detached(args: string[]): string[] {

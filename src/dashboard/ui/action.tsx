@@ -163,6 +163,8 @@ function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
 }
 
 const operationsWithOwnFiles = new Set<OperationName>(['applyDocuments', 'deployApp', 'deployStack']);
+/** These store a setting of the stack, even if no service changes. */
+const changingSettings = new Set<OperationName>(['setBackupSchedule', 'setStackVariables']);
 const granting = new Set<OperationName>([
   'addGrant',
   'approveCommit',
@@ -213,8 +215,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const requestIdsToGrant = isAsked && values?.isSuccess !== false ? requests.map(({ id }) => id) : [];
   const isAgreed = requestIdsToGrant.length === 0 || agreedIds === requestIdsToGrant.join();
   const isReady = !isIncomplete && !change.isPending && !values?.isPending && isAgreed && dryRun?.hasPassed !== false;
-  // Variables are stored even if no service uses them.
-  const empty = props.operation === 'setStackVariables' ? 'No service changes.' : undefined;
+  const empty = changingSettings.has(props.operation) ? 'No service changes.' : undefined;
   const onSuccess = (result: ResultOf<N>): void => {
     if (!showResult?.(result)) dialog.current?.close();
     onDone?.(result);

@@ -259,6 +259,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   restoreStack: ({ stack }) => page(`open the backups of ${stack}`, `/stacks/${stack}/data`),
   runBackup: volumes,
   runStackBackup: ({ stack }) => run(`back up ${stack}`, 'runStackBackup', { stack }, 'a backup of all its data starts now'),
+  setBackupSchedule: ({ stack }) => page(`open the backup schedule of ${stack}`, `/stacks/${stack}/data`),
   testBackupTarget: backupTargets,
   verifyBackup: volumes,
 

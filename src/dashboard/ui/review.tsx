@@ -24,6 +24,7 @@ const dryRuns: Partial<Record<OperationName, OperationName>> = {
   deployDefaults: 'deployDefaults',
   editStack: 'editStack',
   rollbackStack: 'rollbackStack',
+  setBackupSchedule: 'setBackupSchedule',
   setStackVariables: 'setStackVariables',
   setTraefikRoutes: 'setTraefikRoutes',
 };

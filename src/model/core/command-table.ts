@@ -153,6 +153,7 @@ export const operationCommands = {
   restoreStack: ['backup restore', { stack: arg, backup: optionalArg, withDeployment: toggle('--with-deployment'), isMachineOff: toggle('--machine-is-off') }],
   runBackup: ['backup run', { slots: arg }],
   runStackBackup: ['backup run', { stack: arg, pause: toggle('--pause') }],
+  setBackupSchedule: ['backup schedule', { stack: arg, schedule: optionalArg, recover: toggle('--recover'), noRecover: toggle('--no-recover'), maxAge: option('--max-age') }],
   testBackupTarget: ['backup target test', { name: arg }],
   verifyStackBackup: ['backup verify', { stack: arg, backup: optionalArg }],
 

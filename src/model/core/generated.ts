@@ -3933,7 +3933,7 @@ export interface Deployment {
      */
     deployment?: number;
     /**
-     * The fields `variables`, `overrides`, `backup` and `source` of its record, as JSON.
+     * The fields `variables`, `overrides`, `backup`, `backup_overrides` and `source` of its record, as JSON.
      */
     settings: string;
     /**
@@ -7613,6 +7613,19 @@ export interface Stack {
    */
   overrides?: {
     [k: string]: ServiceOverrides;
+  };
+  /**
+   * What `backup schedule` has set. It replaces the same settings at the top of the compose files, and later deployments keep it.
+   */
+  backup_overrides?: {
+    /**
+     * Replaces `backup.schedule`, and `backup.enabled: false`.
+     */
+    schedule?: string;
+    /**
+     * Gives its services with data `recover`, with this `max_age_s`.
+     */
+    max_age_s?: number;
   };
   /**
    * `on`: each deployment turns the labels for Traefik that nothing reads into routes. `offered`: the last one had such labels, and no user has decided. `domain import-traefik` sets it.

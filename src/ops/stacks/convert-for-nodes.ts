@@ -1,7 +1,7 @@
 // Converts compose files to services, with the data, the containers and the networks that exist on the nodes.
 // Guarantees: writes nothing.
 import type { Conversion } from '#compose/convert.ts';
-import type { Service, Takeover } from '#model/core/generated.ts';
+import type { Service, Stack, Takeover } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { compute } from '#ops/core/context.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
@@ -38,6 +38,8 @@ import { readUpgradedVolumes, withUpgradedData, withUpgradesOfOriginal } from '.
 export interface StoredFacts extends StackFacts {
   /** The services outside of the stack. */
   otherServices: readonly Service[];
+  /** Those that the stack has with this deployment. */
+  backupOverrides: NonNullable<Stack['backup_overrides']>;
 }
 
 /** The result of `convertForNodes`. */
@@ -64,7 +66,7 @@ export async function* convertForNodes(
   stored: StoredFacts,
 ): AsyncGenerator<StackEvent, ConvertedFacts> {
   const { bundle, isPreview, origin, stack, takeOver } = request;
-  const { overrides, services, variables } = stored;
+  const { backupOverrides, overrides, services, variables } = stored;
   const lastTakeover = await readLastTakeover(context, stack);
   const earlierTakeover = lastTakeover.record?.phase === 'running' ? lastTakeover.record : undefined;
   // Beside a new domain, a repeated warning of downtime would seem to be about that domain.
@@ -75,6 +77,7 @@ export async function* convertForNodes(
     stack,
     clusterVariables: variables.values,
     ownSecrets: await secretNames(context, stack),
+    backupOverrides,
     overrides,
     known: alreadyReported,
     isDeployment: true,

@@ -28,7 +28,9 @@ type ParseContext = Pick<OpContext, 'parse' | 'principal'>;
 
 /** The input of `beginConversion`. `known`: deployed services, whose notes about jobs are not repeated. */
 type ConversionInput = ConvertInput &
-  Pick<ComposeInput, 'clusterVariables' | 'isDeployment' | 'overrides' | 'ownSecrets'> & { known?: readonly Service[] };
+  Pick<ComposeInput, 'backupOverrides' | 'clusterVariables' | 'isDeployment' | 'overrides' | 'ownSecrets'> & {
+    known?: readonly Service[];
+  };
 
 /** What the nodes have for the services of a deployment. */
 export type Placement = Pick<ComposeInput, 'attached' | 'built' | 'places' | 'routedLabels' | 'taken'>;
@@ -61,6 +63,7 @@ export async function* convertRecords(
 export async function* beginConversion(
   context: ParseContext,
   {
+    backupOverrides,
     bundle,
     clusterVariables = {},
     isDeployment = false,
@@ -82,6 +85,7 @@ export async function* beginConversion(
     isDeployment,
     knownJobs: new Set(known.filter((service) => awaitedOf(service) === 'run').map(({ name }) => name)),
     clusterVariables,
+    backupOverrides,
     overrides,
     ownSecrets,
     ...(stack !== undefined && { stack }),

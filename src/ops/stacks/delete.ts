@@ -281,6 +281,8 @@ function* describeHistoryAndSecrets(
       type: 'note',
       message: 'If you deploy it again, its services get the domains and databases that were added to them',
     };
+  if (record?.backup_overrides && hasData)
+    yield { type: 'note', message: 'If you deploy it again, it keeps what backup schedule has set' };
   if (record?.traefik_routes === 'on' && hasData)
     yield { type: 'note', message: 'If you deploy it again, its labels for Traefik become routes without a question' };
 

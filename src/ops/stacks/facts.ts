@@ -95,6 +95,7 @@ async function* readStored(context: StackContext, request: StackRequest): AsyncG
   refuseOtherBase(state, basedOn);
   const { otherServices, policies, services } = yield* readStack(context, stack);
   const newOverrides = 'overrides' in basis ? basis.overrides : undefined;
+  const newBackupOverrides = basis.type === 'edit' ? basis.backupOverrides : undefined;
 
   return {
     state: basis.type === 'edit' ? await withEarlierScaling(context, state) : state,
@@ -103,6 +104,7 @@ async function* readStored(context: StackContext, request: StackRequest): AsyncG
     otherServices: recordsIn(otherServices),
     variables: await planVariables(context, state.record, setVariables, basis.type !== 'rollback'),
     overrides: newOverrides ?? state.record.overrides ?? {},
+    backupOverrides: newBackupOverrides ?? state.record.backup_overrides ?? {},
   };
 }
 
@@ -203,10 +205,15 @@ async function* compareWithStore(
   { basis, keepImages, stack }: StackRequest,
   facts: ConvertedFacts & { manifests: readonly Manifest[]; secrets: readonly PlannedSecret[] },
 ): AsyncGenerator<MessageEvent, Change[]> {
-  const { composeProject, conversion, manifests, secrets, state } = facts;
+  const { backupOverrides, composeProject, conversion, manifests, secrets, state } = facts;
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const backup = backupAfter(state.record, state.lineage[0], conversion.backup);
-  const record = withoutUndefined<Stack>({ stack, backup, clone: state.record.clone });
+  const record = withoutUndefined<Stack>({
+    stack,
+    backup,
+    backup_overrides: backupOverrides,
+    clone: state.record.clone,
+  });
   const plan = (subset: readonly Manifest[]) => planChanges(context, subset, { supplied, stack: record });
   const compare = async (subset: readonly Manifest[]) => keepRunningPorts(context, await plan(subset), plan);
 

@@ -152,5 +152,6 @@ export async function exportStack(
   const project = await parse(context, 'export', stack, content);
   for (const name of Object.keys(record.overrides ?? {}))
     project.warnings.push(`The export lacks the domains and databases that ${name} was given in the cluster`);
+  if (record.backup_overrides) project.warnings.push('The export lacks what backup schedule has set in the cluster');
   return { number: deployment.number, ...project };
 }

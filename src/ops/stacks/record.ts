@@ -94,13 +94,13 @@ export function refuseOtherBase({ lineage: [current], record }: StackState, base
   throw conflictError(record.stack, `${current.created_by} has made deployment ${current.number} meanwhile`);
 }
 
-/** Throws `conflict` if the current deployment, the variables or the domains have changed since `asRead`. */
+/** Throws `conflict` if the current deployment or a setting has changed since `asRead`. */
 export function refuseChanged(record: Stack, asRead: Stack): void {
   if (currentNumber(record) !== currentNumber(asRead) || record.cancelled !== asRead.cancelled)
     throw conflictError(record.stack, 'it was deployed, rolled back or deleted meanwhile');
-  const settings = ['variables', 'inherits', 'overrides', 'traefik_routes'] as const;
+  const settings = ['variables', 'inherits', 'overrides', 'backup_overrides', 'traefik_routes'] as const;
   if (settings.some((name) => !sameJson(record[name], asRead[name])))
-    throw conflictError(record.stack, 'its variables or domains were changed meanwhile');
+    throw conflictError(record.stack, 'its variables, domains or backup settings were changed meanwhile');
 }
 
 /**

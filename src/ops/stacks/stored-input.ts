@@ -32,7 +32,7 @@ export type Basis =
   /**
    * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the
    * paths whose new content must take effect. `ports`: by service, those to
-   * which the user has asked for routes. `traefikRoutes` replaces that setting of the stack.
+   * which the user has asked for routes. `traefikRoutes` and `backupOverrides` replace those settings of the stack.
    */
   | {
       type: 'edit';
@@ -41,6 +41,7 @@ export type Basis =
       jobs?: readonly string[];
       ports?: ReadonlyMap<string, readonly number[]>;
       overrides?: Stack['overrides'];
+      backupOverrides?: Stack['backup_overrides'];
       traefikRoutes?: 'on' | 'off';
       /** By service: the value of `restart` that replaces its instances. */
       restarts?: ReadonlyMap<string, number | undefined>;

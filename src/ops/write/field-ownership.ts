@@ -155,6 +155,7 @@ const owners: {
     inherits: 'kept',
     clone: 'deployment',
     overrides: 'deployment',
+    backup_overrides: 'deployment',
     traefik_routes: 'deployment',
     deployment: 'deployment',
     cancelled: 'deployment',

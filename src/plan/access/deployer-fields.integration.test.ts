@@ -106,7 +106,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       deployments.created_by deployments.origin.rolled_back deployments.origin.type deployments.origin.machine deployments.origin.directory
       deployments.origin.commit deployments.origin.subject deployments.origin.template deployments.origin.to deployments.state
       deployments.services deployments.dropped deployments.built_images deployments.sets_backup revisions deployments.origin.author
-      deployments.origin.started_at`,
+      deployments.origin.started_at backup_overrides.schedule backup_overrides.max_age_s`,
   },
   deployment: {
     // The controller writes its records with the roles of its author, and so a deployer's `grants` give nothing.

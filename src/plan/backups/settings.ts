@@ -39,6 +39,12 @@ export interface EffectiveBackup {
   archives: boolean;
 }
 
+/** Returns the settings of a stack, with the schedule that a user has set in the cluster. */
+function stackSettingsOf(record: Stack | undefined): Stack['backup'] {
+  const schedule = record?.backup_overrides?.schedule;
+  return schedule === undefined ? record?.backup : { ...record?.backup, enabled: true, schedule };
+}
+
 /** Returns the settings of a service over those of its stack; undefined if neither has any. A clone has no backups. */
 export function ownSettingsOf(
   { backup, metadata, stack = '' }: Pick<Service, 'backup' | 'metadata' | 'stack'>,
@@ -47,7 +53,7 @@ export function ownSettingsOf(
   if (stacks.get(stack)?.record.clone) return { ...backup, enabled: false, point_in_time: false };
 
   // A compose file does not describe a server of `db create`, so it must not end its backups.
-  const stackSettings = metadata?.[marker] === 'server' ? undefined : stacks.get(stack)?.record.backup;
+  const stackSettings = metadata?.[marker] === 'server' ? undefined : stackSettingsOf(stacks.get(stack)?.record);
   return stackSettings ? { ...stackSettings, ...backup } : backup;
 }
 

@@ -268,3 +268,9 @@ test('doctor counts the loss from the beginning of a slow dump', () => {
   cluster.settle();
   assert.match(lossOf(cluster), /the writes of the last 10m/);
 });
+
+test('doctor advises the command for recover only if a service lacks it', () => {
+  const adviceFor = (web: Partial<Service>) => dataLossesOf(shop({ web }).snapshot())[0]?.finding.advice ?? '';
+  assert.match(adviceFor({}), /outage of the store.* backup schedule shop --recover$/);
+  assert.match(adviceFor({ ...recovering, backup: { schedule: '3600' } }), /see docs/);
+});

@@ -54,6 +54,7 @@ export interface DraftFiles {
   source: Stack['source'];
   /** The settings at their top. */
   backup: Stack['backup'];
+  backupOverrides?: Stack['backup_overrides'];
   overrides: Overrides;
   traefikRoutes?: Stack['traefik_routes'];
   variables?: Pick<PlannedVariables, 'defaults'>;
@@ -282,11 +283,13 @@ export function stackAfter(
 
   const source = files?.source ?? (deployment ? sourceAfter(record, deployment) : record.source) ?? {};
   const overrides = files?.overrides ?? record.overrides ?? {};
+  const backupOverrides = files?.backupOverrides ?? record.backup_overrides ?? {};
   const next = {
     ...record,
     variables,
     source: isEmpty(source) ? undefined : source,
     overrides: isEmpty(overrides) ? undefined : overrides,
+    backup_overrides: isEmpty(backupOverrides) ? undefined : backupOverrides,
     traefik_routes: files ? files.traefikRoutes : record.traefik_routes,
     // A deployment copies from the history, which the deployer may delete afterwards.
     by_deployer: hasDeployerInput(state) || record.by_deployer,

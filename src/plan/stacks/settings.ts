@@ -6,12 +6,16 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { isOfDeployer } from './deployments.ts';
 
 export type Settings = {
-  [Field in 'backup' | 'overrides' | 'source' | 'traefik_routes' | 'variables']?: Stack[Field] | undefined;
+  [Field in 'backup' | 'backup_overrides' | 'overrides' | 'source' | 'traefik_routes' | 'variables']?:
+    | Stack[Field]
+    | undefined;
 };
 
 /** Returns the settings as a deployment keeps them. Following a repository is no part of a deployment. */
-export function settingsText({ backup, overrides, source, traefik_routes, variables }: Settings): string {
-  return JSON.stringify({ backup, overrides, traefik_routes, variables, source: source?.git ? undefined : source });
+export function settingsText(settings: Settings): string {
+  const { backup, backup_overrides, overrides, traefik_routes, variables } = settings;
+  const source = settings.source?.git ? undefined : settings.source;
+  return JSON.stringify({ backup, backup_overrides, overrides, traefik_routes, variables, source });
 }
 
 /** Returns the settings that a deployment has found, and those that it has left. An invalid text has none. */
@@ -35,6 +39,7 @@ export function withoutDeployment(current: Settings, deployment: Deployment): Se
   const isSameVersion = current.variables?.version === found.variables?.version;
   return {
     backup: restored('backup'),
+    backup_overrides: restored('backup_overrides'),
     overrides: restored('overrides'),
     source: restored('source'),
     traefik_routes: restored('traefik_routes'),

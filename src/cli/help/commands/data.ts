@@ -149,6 +149,24 @@ export const dataTexts: CommandTexts = {
     },
     guides: ['restore'],
   },
+  'backup schedule': {
+    summary: "show or set a stack's backup schedule, and its automatic restore",
+    text: [
+      'What you set replaces the same setting at the top of the compose files, and stays for later deployments. A setting of a single service still has precedence.',
+      'With --recover, the controller restores the app on another machine if its own is lost. That needs a target on S3 or SFTP, and an outage of the store then stops the app.',
+    ].join('\n'),
+    args: {
+      stack: 'the name of the stack',
+      schedule: 'a cron expression; or default, for that of the files or of the cluster',
+    },
+    examples: {
+      'Show the schedule': 'backup schedule shop',
+      'Back up each hour': 'backup schedule shop @hourly',
+      'Survive the loss of a machine': 'backup schedule shop --recover',
+      'Remove both': 'backup schedule shop default --no-recover',
+    },
+    guides: ['volume-backups', 'node-failure'],
+  },
   'backup verify': {
     summary: 'restore a backup to a scratch volume, and check it',
     args: { 'service|stack': `${replica}; or a stack, for each part of its backup`, id: backup.id },

@@ -6,9 +6,10 @@ import { VolumeTable } from '#dashboard/pages/volumes/index.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { StackBackups } from './backups.tsx';
+import { BackupSchedule } from './schedule.tsx';
 import { type OfStack, useServiceRecords } from './stack.ts';
 
-export default function Data({ stack, services }: OfStack) {
+export default function Data({ record, stack, services }: OfStack) {
   const names = new Set(services.map(({ service }) => service));
   const records = useServiceRecords(stack).data ?? [];
   const attached = records.flatMap(({ databases = [], name }) => databases.map((use) => ({ ...use, service: name })));
@@ -32,6 +33,7 @@ export default function Data({ stack, services }: OfStack) {
           />
         </Section>
       )}
+      {services.length > 0 && !record?.clone && <BackupSchedule stack={stack} />}
       <StackBackups stack={stack} />
       <Backups stack={stack} />
     </>

@@ -83,6 +83,8 @@ export const tour: Tour = async (ops, cluster) => {
   );
   await assert.rejects(collect(ops.setTraefikRoutes(context, { stack })), /no label becomes a route/);
   await collect(ops.setTraefikRoutes(context, { stack, off: true }));
+  await collect(ops.setBackupSchedule(context, { stack, schedule: '@hourly' }));
+  assert.deepEqual((await ops.readBackupSchedule(context, { stack })).overrides, { schedule: '@hourly' });
   const resolveHost = () => Promise.resolve([]);
   assert.equal((await ops.checkDomain({ ...context, resolveHost }, { host: 'db.example.org' })).state, 'unknown');
   await settle(context, collect(ops.waitDeployed(context, { deployed: rolledBack, timeoutMs: 1000 })));

@@ -5,6 +5,7 @@ import { adviceFields, advise, commandFor, type Advice } from '#model/core/advic
 import { age } from '#model/core/duration.ts';
 import type { Controller, Service, Volume } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { marker } from '#model/databases/marker.ts';
 import { requestedDatabasesOf } from '#model/databases/requests.ts';
 import { isMachineFile, replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { pointAfterDump } from '#plan/backups/archives.ts';
@@ -132,10 +133,15 @@ function lossOf(
   const [obstacle] = saved.flatMap((slot) => whyNotRecovered(facts, slot) ?? []);
   if (obstacle === undefined)
     return { result: 'pass', message: `the ${app} would lose ${losses}, and recover would restore it` };
-  return warning(
-    `${losses}, and wait for an operator: ${obstacle}`,
-    'to have it restored on another machine by itself, see docs/guides/node-failure.md#restore-an-app-automatically',
-  );
+  return warning(`${losses}, and wait for an operator: ${obstacle}`, adviseRecover(stack, slots));
+}
+
+/** Names the command if it would give a service its missing `recover`. It does not reach a server of `db create`. */
+function adviseRecover(stack: string | undefined, slots: readonly SlotData[]): string | Advice {
+  const goal = 'to have it restored on another machine by itself';
+  const wouldHelp = slots.some(({ service }) => !service.recover && service.metadata?.[marker] !== 'server');
+  if (stack === undefined || !wouldHelp) return `${goal}, see docs/guides/node-failure.md#restore-an-app-automatically`;
+  return advise`${goal}, although an outage of the store then stops it: ${commandFor('setBackupSchedule', { stack, recover: true })}`;
 }
 
 /** Returns the newest data of a slot that a restore would use: that in `whole`, unless it is a server of `db create`. */

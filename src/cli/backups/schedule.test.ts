@@ -1,0 +1,104 @@
+// The schedule and the `recover` that a user sets for a stack in the cluster.
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { stackProject } from '#cli/testing/stack-project.ts';
+import { deployerOf, expect, run } from '#cli/testing/users.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { putAlive } from '#ops/testing/agents.ts';
+import { putAs } from '#ops/testing/context.ts';
+import { backupSettingsOf } from '#plan/backups/settings.ts';
+
+const s3 = { type: 's3', location: 'https://s3.example/bucket' };
+
+function filesOf({ top = {}, web = {} } = {}) {
+  const services = { web: { image: 'localhost/web:1', volumes: ['data:/data'], ...web } };
+  return { 'compose.yaml': JSON.stringify({ 'x-photoncloud': top, services, volumes: { data: null } }) };
+}
+
+/** Deploys `shop` to a cluster with one machine and one backup target. */
+async function start(t: TestContext, files = filesOf(), storage = s3) {
+  const shop = await stackProject(t);
+  const { context } = shop;
+  const target = { name: 'far', storage, created_at: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'backup-target', 'far'), target);
+  await putAlive(context, 'a');
+  await shop.deploy(files);
+  return {
+    ...shop,
+    /** Runs the command, and matches its output together with the schedule that it shows afterwards. */
+    async schedule(args: string[], code: number, pattern = /(?:)/, as: Parameters<typeof run>[0] = context) {
+      const changed = args.length > 0 ? await expect(run(as, ['backup', 'schedule', 'shop', ...args]), code) : '';
+      const output = changed + (await expect(run(as, ['backup', 'schedule', 'shop']), 0));
+      assert.match(output, pattern);
+      return output;
+    },
+    settings: async () => backupSettingsOf(await shop.service(), (await readSnapshot(context)).snapshot.tables),
+  };
+}
+
+test('--recover gives a service a fence and a backup each minute, and names its price', async (t) => {
+  const { context, schedule, service, settings } = await start(t);
+  await schedule([], 0, /^Schedule: +@daily in UTC \(default\), to far\nRecover: +off\n$/);
+
+  const output = await schedule(['--recover'], 0, /an outage of the store stops the app/, deployerOf(context));
+  assert.match(output, /No second machine is up/);
+  assert.match(output, /Recover: +shop-web, from a backup up to 5 minutes old\n/);
+  assert.partialDeepStrictEqual(await service(), { recover: { max_age_s: 300 }, disconnect: { stop_after_s: 30 } });
+  assert.equal((await settings()).schedule?.cron, '* * * * *');
+
+  await putAs(context, keyOf('demo', 'node', 'b'), { node_id: 'b', ip: '10.0.0.2', state: 'active' });
+  await putAlive(context, 'b');
+  assert.doesNotMatch(await schedule(['--max-age', '10m'], 0, /up to 10 minutes old/), /second machine/);
+});
+
+test('the choice outlasts deployments and rollbacks, replaces that of the files, and is removed again', async (t) => {
+  const { deploy, record, schedule, service, settings, stack } = await start(t);
+  await schedule(['@hourly', '--recover'], 0, /up to 2 hours old/);
+
+  const top = { backup: { schedule: '0 3 * * *', keep: { daily: 2 } }, recover: { max_age_s: 99_999 } };
+  const output = await deploy(filesOf({ top, web: { image: 'localhost/web:2' } }), '--no-backup');
+  assert.match(output, /x-photoncloud\.recover.*backup schedule has set/s);
+  assert.deepEqual((await service()).recover, { max_age_s: 7200 });
+  assert.partialDeepStrictEqual(await settings(), { schedule: { cron: '@hourly' }, keep: { daily: 2 } });
+
+  await schedule(['default', '--no-recover'], 0, /0 3 \* \* \* in UTC \(default\).*\(set in the files\)/s);
+  assert.equal((await record())?.backup_overrides, undefined);
+  await schedule(['--no-recover'], 1, /its recover was not set in the cluster/);
+  await schedule(['@weekly'], 0, /too long for the recover.max_age_s of shop-web/);
+
+  await expect(stack(['rollout undo', '--to', '1', '--no-backup']), 0);
+  assert.equal((await settings()).schedule?.cron, '@weekly');
+});
+
+test('--no-recover removes the fence too, and keeps the schedule', async (t) => {
+  const { schedule, service } = await start(t);
+  await schedule(['--recover'], 0);
+  await schedule(['--no-recover'], 0, /Schedule: +\* \* \* \* \* in UTC, to far\nRecover: +off/);
+  const { disconnect, recover } = await service();
+  assert.deepEqual([disconnect, recover], [undefined, undefined]);
+});
+
+test('a schedule alone makes no deployment, turns the backups on, and names a service that keeps its own', async (t) => {
+  const { deploy, record, schedule, settings } = await start(t, filesOf({ top: { backup: { enabled: false } } }));
+  await schedule([], 0, /Schedule: +none/);
+  await schedule(['@hourly'], 0);
+  assert.equal((await settings()).schedule?.cron, '@hourly');
+  assert.equal((await record())?.deployment, 1);
+
+  await deploy(filesOf({ web: { 'x-photoncloud': { backup: { schedule: '@weekly' } } } }));
+  await schedule(['@daily'], 0, /shop-web keeps its own schedule, @weekly/);
+});
+
+test('a recover that could not work is refused, and nothing is written', async (t) => {
+  const local = await start(t, filesOf(), { type: 'directory', location: '/far' });
+  await local.schedule(['--recover'], 2, /needs backups on S3 or SFTP, and its target is the directory far/);
+  assert.equal((await local.record())?.backup_overrides, undefined);
+
+  const { record, schedule } = await start(t);
+  await schedule(['often'], 2, /"often" is no schedule/);
+  await schedule(['--max-age', '1h'], 2, /needs recover/);
+  await schedule(['--recover'], 0);
+  await schedule(['0 9,10 * * *'], 2, /up to 23h apart.*older than 5m/s);
+  assert.deepEqual((await record())?.backup_overrides, { schedule: '* * * * *', max_age_s: 300 });
+});

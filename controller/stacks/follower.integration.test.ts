@@ -450,7 +450,7 @@ test('a failed build is a failed commit, and a lost builder is not', async (t) =
     ['its build has failed', 1],
   );
   const [problem] = await ops.listProblems(admin);
-  assert.match(problem?.message ?? '', /: its build has failed$/);
+  assert.match(problem?.message ?? '', /^commit \w+ was not deployed: its build has failed$/);
   assert.match(problem?.advice ?? '', /^read the build log: photoncloud-ctl logs --build --stack shop\./);
   builder.buildFailure = new PhotonError('api_unreachable', 'the builder is lost');
   const commit = git.push(url, files);

@@ -399,7 +399,7 @@ test('a failed build replaces the latest deployment in the summary, and stays li
   await api.eventLog.setProblems([]);
   await visit('/stacks/blog/deployments');
   const failures = page.getByRole('region', { name: 'Earlier failed commits' });
-  await failures.getByText('commit bbbbbbbbbbbb has failed').waitFor();
+  await failures.getByText('commit bbbbbbbbbbbb was not deployed').waitFor();
   await failures.getByRole('button', { name: 'Build log' }).click();
   await failures.getByRole('group', { name: 'Build log' }).getByText('STEP 1/1').waitFor();
   await checkAccessible(page);

@@ -109,7 +109,8 @@ export const stackReasons = {
   ),
   commit_failed: row(
     { stack: 'text', commit: 'text', problem: 'text', stage: 'text?', notes_version: 'text?' },
-    ({ commit, problem }) => `commit ${shortCommit(commit)} has failed: ${problem}`,
+    ({ commit, problem, stage }) =>
+      `commit ${shortCommit(commit)} ${stage === 'build' ? 'was not deployed' : 'has failed'}: ${problem}`,
     (_about, { stack, stage }) => failedCommitAdvice(stack, stage),
   ),
   commit_needs_grant: row(

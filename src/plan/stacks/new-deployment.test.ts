@@ -159,6 +159,12 @@ test('a backup precedes another image for a service with data, and no other chan
   assert.ok(backsUp(app({}, { restart: 1 }), app({})));
   assert.ok(backsUp(updated, app({}), { plan: { ...plan, usesData: ['app'] } }, { withData: new Set() }));
 
+  const renames = (image: string) => {
+    const deleted = { ...plan.deleted, dropped: [serviceOf('old', { run: { image } })] };
+    return backsUp(updated, [], { plan: { ...plan, deleted, usesData: ['app'] } }, { withData: new Set(['old']) });
+  };
+  assert.deepEqual(['app:1', 'app:2'].map(renames), [true, false]);
+
   assert.ok(!backsUp(updated, app({}), { noBackup: true }));
   assert.ok(!backsUp(updated, app({}), {}, { withData: new Set() }));
   assert.ok(!backsUp(updated, app({}), {}, {}));

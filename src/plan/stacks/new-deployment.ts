@@ -217,7 +217,7 @@ function previousImages(draft: Draft, { revisions }: RecordFacts): Record<string
 
 /** Returns the names of the services whose other image needs a backup first. `replacedImages`: as `previousImages`. */
 function updatedOnData(
-  { changes, noBackup, origin, plan }: Draft,
+  { changes, noBackup, origin, plan, state }: Draft,
   { withData }: RecordFacts,
   replacedImages: Readonly<Record<string, string>>,
 ): string[] {
@@ -230,10 +230,15 @@ function updatedOnData(
     // A node has built a local tag again.
     return after.restart !== before.restart && origin.type !== 'redeploy';
   };
-  const updated = serviceChangesOf(changes).filter(
-    ({ base, record, verdict }) =>
-      base && verdict === 'update' && !isInternalJob(record) && hasOtherImage(base, record),
+  // A new service may be a deleted one under another name, and get its data.
+  const deleted = [...plan.deleted.replaced, ...plan.deleted.dropped].filter(
+    ({ name }) => withData.has(name) || state.lineage[0]?.uses_data?.includes(name),
   );
+  const updated = serviceChangesOf(changes).filter(({ base, record, verdict }) => {
+    if (isInternalJob(record)) return false;
+    if (verdict === 'create') return deleted.some((before) => hasOtherImage(before, record));
+    return base && verdict === 'update' && hasOtherImage(base, record);
+  });
   return namesOf(servicesOf(updated)).filter((name) => plan.usesData.includes(name) || withData.has(name));
 }
 

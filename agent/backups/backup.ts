@@ -551,6 +551,9 @@ async function shownVolumes(at: Attempt, snapshots: readonly Snapshot[]): Promis
   const { run, session } = at;
   const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
   if (shown.length > 0) return shown;
+
+  const hasSingleFile = (await directoriesAmong(run.order.volumes)).length < run.order.volumes.length;
+  if (!hasSingleFile) run.report({ has_no_volumes: true });
   throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
 }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Volume } from '#model/core/generated.ts';
-import { readRecord } from '#testing/records.ts';
+import { readRecord, readStore } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import {
@@ -140,6 +140,29 @@ test('an app that crashes, and one that is stopped, are backed up and get their 
   await on.ctl('stack', 'stop', 'shop', wait);
   assert.match((await deploy({ app: 3 })).text, /rollout undo.*--with-data/);
   await deployed({ app: 2 }, '--no-backup');
+});
+
+test('a first deployment that is broken gets its fix, with a backup only if it has a volume', async () => {
+  const deployWeb = async (stack: string, web: object, expectedCode: number): Promise<string> => {
+    const file = `/srv/${stack}/compose.yaml`;
+    const services = { web: { init: true, volumes: ['files:/files'], ...web } };
+    await cluster.first.write(file, JSON.stringify({ services, volumes: { files: null } }));
+    const { code, stderr, stdout } = await cluster.admin.ctl(['stack', 'deploy', stack, '-f', file, wait]);
+    assert.equal(code, expectedCode, stdout + stderr);
+    return stdout + stderr;
+  };
+  const fixed = { image: 'localhost/app:1', entrypoint: ['sleep', '3600'], deploy: { replicas: 1 } };
+
+  await deployWeb('crashed', { image: 'localhost/app:3' }, 1);
+  assert.match(await deployWeb('crashed', fixed, 0), /after the backup/);
+
+  // Without replicas, no pull shows that the image is missing. The node then creates no container, and so no volume.
+  await deployWeb('unstarted', { image: 'localhost/app:9', deploy: { replicas: 0 } }, 0);
+  await on.ctl('scale', 'unstarted-web=1');
+  await waitFor('its slot', () => readRecord<Volume>(cluster, 'volumes/unstarted-web/0'));
+  assert.doesNotMatch(await deployWeb('unstarted', fixed, 0), /after the backup/);
+  const { records } = await readStore(cluster, 'backups/stacks/unstarted/');
+  assert.match([...records.values()].join(), /it has no data yet/);
 });
 
 test('the PostgreSQL of the compose file is upgraded, and later deployments keep its data', async () => {

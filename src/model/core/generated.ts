@@ -2254,6 +2254,10 @@ export interface Backup {
      */
     failures?: number;
     /**
+     * The backup has failed because the node has none of the volumes.
+     */
+    has_no_volumes?: boolean;
+    /**
      * What it has left undone, such as deleting old backups.
      */
     warning?: string;
@@ -3662,10 +3666,6 @@ export interface DeploymentStatus {
    * The backup of the stack that was taken before it.
    */
   backup_id?: DnsLabel;
-  /**
-   * Why it has continued without that backup.
-   */
-  backup_problem?: string;
   /**
    * By service, the revision that its rollback has restored, followed by ` stopped` if it has no replica.
    */
@@ -5802,6 +5802,10 @@ export interface OrderStatus {
    */
   snapshots?: SavedSnapshot[];
   /**
+   * After a failed backup: none of its volumes exists on the node, and no snapshot has one.
+   */
+  has_no_volumes?: boolean;
+  /**
    * After a backup: an interrupted run of this order has saved a snapshot too.
    */
   was_repeated?: boolean;
@@ -7432,10 +7436,6 @@ export interface CommitAttempt {
    * Why it has failed, or waits.
    */
   message?: string;
-  /**
-   * With `deployed`: its deployment has continued without the backup that should precede it.
-   */
-  lacks_backup?: boolean;
   /**
    * The version of the secret with its findings, warnings and errors, which may quote variables. `commitNotes` reads it.
    */

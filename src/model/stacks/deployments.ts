@@ -118,11 +118,11 @@ export function stateName(status: DeploymentStatus | undefined): string {
 export function describeStatus(status: DeploymentStatus | undefined): string {
   if (!status) return 'waiting for a controller';
 
-  const { backup_id: backupId, backup_problem: backupProblem, failure, rehearsed, state } = status;
+  const { backup_id: backupId, failure, rehearsed, state } = status;
   let text = withMessage(failure ? `${describeState(status)}: ${failure.message}` : describeState(status), status);
   if (state === 'succeeded' && backupId !== undefined) text += `, after the backup ${backupId}`;
   if (state === 'succeeded' && rehearsed !== undefined) text += `; ${rehearsed}`;
-  return backupProblem === undefined ? text : `${text}; no backup precedes it: ${backupProblem}`;
+  return text;
 }
 
 /** Describes why a deployment has failed, without its state and its duration. */

@@ -39,13 +39,6 @@ export const stackReasons = {
       advise`fix the cause, and deploy again; or roll back: ${commandFor('rollbackStack', { stack })}`,
     'critical',
   ),
-  deployed_without_backup: row(
-    { stack: 'text', number: 'number', problem: 'text' },
-    ({ number, problem }) =>
-      `no backup precedes deployment ${number}, so it cannot be undone with its data: ${problem}`,
-    (_about, { stack }) =>
-      advise`fix the cause, check the data of the app, and back it up: ${commandFor('runBackup', { slots: stack })}`,
-  ),
   deletion_partial: row(
     { stack: 'text', services: 'texts' },
     ({ services }) => `the deletion of the stack was interrupted, and has left ${listed(services)}`,

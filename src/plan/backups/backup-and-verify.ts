@@ -347,6 +347,7 @@ function end(attempt: Attempt, withAttempt: Backup, result: RequestResult, warni
     ended_at: timestamp(context.snapshot.nowMs),
     ...(problem !== undefined && { problem, failures: (record[running.task]?.failures ?? 0) + 1 }),
     ...(isInconclusive && { inconclusive: true }),
+    ...(order && statusOfStep(order.record)?.has_no_volumes && { has_no_volumes: true }),
     ...(warning !== undefined && { warning }),
     ...(running.run !== undefined && { run: running.run }),
   };

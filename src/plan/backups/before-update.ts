@@ -7,9 +7,9 @@ import type { BackUpBeforeUpdate } from '#plan/apps/replicas/managed-service.ts'
 import { type ClusterTables, currentDeploymentStatus } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { requestBackup } from './requests.ts';
-import { backupSettingsOf, coverageOf, isBackedUp } from './settings.ts';
+import { backupSettingsOf, coverageOf } from './settings.ts';
 import { dataOf } from './slot-data.ts';
-import { hasStackBackups, partsOf, requestStackBackup, whyIncomplete } from './stack-backups.ts';
+import { hasStackBackups, mayHaveBackups, partsOf, requestStackBackup, whyIncomplete } from './stack-backups.ts';
 
 type Progress = 'waits' | { at: string } | { problem: string };
 
@@ -50,10 +50,9 @@ export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revisio
 function stackToBackUp(tables: ClusterTables, { name, stack }: Service, hasData: boolean): string | undefined {
   if (stack === undefined || !hasStackBackups(tables)) return undefined;
 
-  const parts = partsOf(tables, stack);
-  if (hasData) return parts.some(({ service }) => service === name) ? stack : undefined;
+  if (hasData) return partsOf(tables, stack).some(({ service }) => service === name) ? stack : undefined;
   const isConsumer = currentDeploymentStatus(tables, stack)?.uses_data?.includes(name);
-  return isConsumer && parts.some(({ service }) => isBackedUp(tables, service)) ? stack : undefined;
+  return isConsumer && mayHaveBackups(tables, stack) ? stack : undefined;
 }
 
 function backUpStack(context: PlanContext, stack: string, update: string): Progress {

@@ -12,7 +12,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { isDamaged } from './damage.ts';
 import type { Snapshot } from './retention.ts';
-import type { SettingsTables } from './settings.ts';
+import { backupSettingsOf, isBackedUp, type SettingsTables } from './settings.ts';
 import { sourcesOf } from './slot-data.ts';
 
 export type Part = NonNullable<StackBackup['parts']>[number];
@@ -68,6 +68,37 @@ export function partsOf(tables: ClusterTables, stack: string): Part[] {
         names ? { ...part, databases: [...new Set(names)].sort() } : part,
       );
     });
+}
+
+/** Returns why `partsOf` may lack data of a stack, or undefined: a record that says where it is cannot be read. */
+export function whyPartsUnknown(tables: ClusterTables, stack: string): string | undefined {
+  const own = servicesOf(tables, stack);
+  const requested = own.flatMap(requestedDatabasesOf);
+  const missing = requested.filter((database) => !isProvided(tables, database));
+  const withData = [...own.map(({ name }) => name), ...requested.map(({ server }) => server)];
+
+  for (const { ids, kind } of tables.invalid.values()) {
+    const name = ids['service'] ?? ids['name'] ?? '';
+    if (kind === 'volume' && withData.includes(name)) return `a record of the volumes of ${name} is invalid`;
+    if (kind !== 'service') continue;
+
+    const isOwn = name.startsWith(`${stack}-`) && tables.volumes.has(name);
+    const isServerOrJob = missing.some(({ server }) => name === server || name.startsWith(`${server}-`));
+    if (isOwn || isServerOrJob) return `the record of the service ${name} is invalid`;
+  }
+  return undefined;
+}
+
+/** Checks whether a stack has data that gets backups, or may have some, as a record is invalid. */
+export function mayHaveBackups(tables: ClusterTables, stack: string): boolean {
+  const parts = partsOf(tables, stack);
+  if (parts.some(({ service }) => isBackedUp(tables, service))) return true;
+
+  const hasInvalidTarget = tables.invalid.values().some(({ kind }) => kind === 'backup-target');
+  if (tables.backupTargets.size === 0 && !hasInvalidTarget) return false;
+  const isEnabled = (service: string): boolean =>
+    backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).isEnabled;
+  return parts.some(({ service }) => isEnabled(service)) || whyPartsUnknown(tables, stack) !== undefined;
 }
 
 /** Checks whether a server has the job of a database. A deployer can name any server in its own services. */

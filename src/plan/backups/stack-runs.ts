@@ -13,7 +13,15 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { concerns, slotName } from '#plan/volumes/move-record.ts';
 import { advancePause, deleteStrayPauses, withPause } from './pause.ts';
 import { obstacleOfPart, requestPatienceMs } from './schedule.ts';
-import { type Part, partsOf, runEntriesOf, stateOfPart, wholeBackupOf } from './stack-backups.ts';
+import {
+  type Part,
+  partsOf,
+  runEntriesOf,
+  runOf,
+  stateOfPart,
+  wholeBackupOf,
+  whyPartsUnknown,
+} from './stack-backups.ts';
 import { droppedRuns, expiredRuns, isDeleted } from './stack-retention.ts';
 import { planStackTimers } from './stack-timer.ts';
 
@@ -59,7 +67,7 @@ function start(context: PlanContext, entry: Entry<StackBackup>, busySlots: Set<s
   const now = timestamp(nowMs);
   const parts = partsOf(tables, stack);
   if (parts.some((part) => part.databases && busySlots.has(slotName(part)))) return;
-  const problem = whyNotStarted(context, stack, parts);
+  const problem = whyNotStarted(tables, stack, parts);
 
   const started = { ...entry.record, started_at: now };
   const { record, writes } =
@@ -82,12 +90,9 @@ function unsavedSlotsOf(tables: ClusterTables, run: StackBackup): string[] {
   return (run.parts ?? []).filter(isUnsaved).map(slotName);
 }
 
-function whyNotStarted({ invalid, snapshot }: PlanContext, stack: string, parts: readonly Part[]): string | undefined {
-  // Its data would be missing without a word.
-  const unknown = invalid.services
-    .keys()
-    .find((name) => name.startsWith(`${stack}-`) && snapshot.tables.volumes.has(name));
-  if (unknown !== undefined) return `the record of the service ${unknown} is invalid`;
+function whyNotStarted(tables: ClusterTables, stack: string, parts: readonly Part[]): string | undefined {
+  const unknown = whyPartsUnknown(tables, stack);
+  if (unknown !== undefined) return unknown;
   if (parts.length > maxParts) return `it has more than ${maxParts} slots with data`;
   return parts.length === 0 ? 'it has no data in a volume that is backed up' : undefined;
 }
@@ -116,7 +121,8 @@ function advance(context: PlanContext, entry: Entry<StackBackup>): void {
   const { nowMs, tables } = context.snapshot;
   const run = entry.record;
   const interruption = whyInterrupted(tables, run);
-  const parts = (run.parts ?? []).map((part) => {
+  const withData = (run.parts ?? []).filter((part) => !isLeftOut(tables, run, part));
+  const parts = withData.map((part) => {
     const problem = problemOfPart(context, run, part, interruption);
     return problem === undefined ? withSaved(tables, run, part) : { ...part, problem: problem.slice(0, 1000) };
   });
@@ -130,10 +136,25 @@ function advance(context: PlanContext, entry: Entry<StackBackup>): void {
     const problem = interruption ?? failures.join('; ').slice(0, 1000);
     record.ended_at = timestamp(nowMs);
     if (problem !== '') record.problem = problem;
+    else if (parts.length === 0) record.problem = 'it has no data yet';
   }
 
   const reason = isOpen ? 'a part has ended, or the deployment has changed' : (record.problem ?? 'all parts are saved');
   if (!sameJson(record, run)) planAction(context, 'backup_request', entry.key, reason, [replace(entry, record)]);
+}
+
+/**
+ * Checks whether the run before a deployment is complete without a part, because its slot never had data: its node has
+ * found none of its volumes, and no record knows one. The deployment may be what lets that service start.
+ */
+function isLeftOut({ backups, volumes }: ClusterTables, run: StackBackup, { service, slot }: Part): boolean {
+  if (run.trigger !== 'deployment' || run.phase !== undefined) return false;
+
+  const { backup: attempt, snapshots = [] } = backups.get(service)?.get(String(slot))?.record ?? {};
+  if (attempt?.run !== runOf(run) || !attempt.has_no_volumes || snapshots.length > 0) return false;
+
+  const volume = volumes.get(service)?.get(String(slot))?.record;
+  return volume !== undefined && volume.copies === undefined && volume.databases === undefined;
 }
 
 /** Returns the part of a server with its backup, once that is saved. */

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CommitAttempt, DeploymentStatus, GitSource, StackStatus } from '#model/core/generated.ts';
+import type { CommitAttempt, GitSource, StackStatus } from '#model/core/generated.ts';
 import { parseGitUrl } from '#model/stacks/git.ts';
 import { apiUrls, dueStatus } from './commit-status.ts';
-import { withOutcome } from './following.ts';
-import { historyOf } from './testing/history.ts';
 
 const at = '2026-12-01T00:00:00Z';
 const git: GitSource = { url: 'https://git.example/ada/shop', ref: 'main', request: '1' };
@@ -36,16 +34,6 @@ test('a commit that is replaced or paused does not stay pending', () => {
   ]);
   assert.deepEqual(posts, ['a pending', 'a error', 'b success', 'c pending']);
   assert.deepEqual(postsOf([['a', 'building']], { ...git, paused: { by: 'ada', at, cause: 'pause' } }), ['a error']);
-});
-
-test('the status of a commit says if its deployment has continued without its backup', () => {
-  const descriptionAfter = (status: Partial<DeploymentStatus>): string | undefined => {
-    const attempt = { commit: 'a', state: 'deploying', request: '1', since: at } as const;
-    const history = historyOf({ origin: { type: 'commit', commit: 'a' }, status: { state: 'succeeded', ...status } });
-    return dueStatus(git, withOutcome({ stack: 'shop', attempt }, history, 0))?.description;
-  };
-  assert.equal(descriptionAfter({}), 'Deployed');
-  assert.equal(descriptionAfter({ backup_problem: 'a lost node' }), 'Deployed, but no backup precedes it');
 });
 
 test('the attempt of an earlier source is not posted to the new one', () => {

@@ -31,7 +31,6 @@ export function dueStatus({ paused, request }: GitSource, status: StackStatus | 
   const isStopped = paused !== undefined && ['fetching', 'building', 'needs_grant'].includes(attempt.state);
   const stopped = { state: 'error', description: 'Deployments are paused' } as const;
   const due = { commit: attempt.commit, ...(isStopped ? stopped : statusOfState[attempt.state]) };
-  if (attempt.state === 'deployed' && attempt.lacks_backup) due.description = 'Deployed, but no backup precedes it';
   return isPosted(due, request, posted) ? undefined : due;
 }
 

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service, Stack } from '#model/core/generated.ts';
+import type { Deployment, Service, Stack } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { describeStatus } from '#model/stacks/deployments.ts';
-import { shopService, StackCluster } from '#plan/backups/testing/stack-cluster.ts';
+import { describeFailure } from '#model/stacks/deployments.ts';
+import { serverNamed, shopService, StackCluster } from '#plan/backups/testing/stack-cluster.ts';
+import { databaseJobOf } from '#plan/databases/records.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { textsOf } from './deployment-records.ts';
 import { historyOf } from './testing/history.ts';
 
@@ -14,13 +16,14 @@ const postgres = shopService('db', {
 /** Stores deployment 2, which waits for its backup, and returns a function that reads its status. */
 function deploy(
   cluster: StackCluster,
-  { backup = {}, web = {} }: { backup?: Stack['backup']; web?: Partial<Service> } = {},
+  { backup = {}, web = {}, ...fields }: { backup?: Stack['backup']; web?: Partial<Service> } & Partial<Deployment> = {},
 ) {
   const history = historyOf(
     { status: { applied: true } },
     {
       services: textsOf([shopService('web', web)]),
       backs_up: ['shop-web'],
+      ...fields,
       status: { state: 'backing_up', since: timestamp(cluster.nowMs) },
     },
   );
@@ -157,16 +160,74 @@ test('a broken database is saved without the pause that its stack asks for', () 
   assert.match(cluster.newest().record.why_apart ?? '', /shop-db\/0: its instance is not ready/);
 });
 
-test('a service that does not work, and has never been saved, does not stop its fix, and the status says so', () => {
-  const cluster = new StackCluster([shopService('db')]);
+test('the failure of a commit names the setting', () => {
+  const cluster = new StackCluster();
+  cluster.ends = () => 'failed';
+  const status = deploy(cluster, { origin: { type: 'commit', commit: 'a'.repeat(40) } })();
+  assert.match(describeFailure(status), /before_update: false.*the disk is full/);
+});
+
+/** Returns a cluster in which `shop-web` does not work, and each of its backups fails. */
+function withUnsavedWeb(others: readonly Service[]): StackCluster {
+  const cluster = new StackCluster(others);
   cluster.ends = ({ app }) => (app?.service === 'shop-web' ? 'failed' : 'done');
   cluster.put('service', shopService('web'));
   cluster.settle();
   crash(cluster, 'shop-web');
+  return cluster;
+}
+
+test('a failed backup stops the deployment of a service that does not work, and has never been saved', () => {
+  const cluster = withUnsavedWeb([shopService('db')]);
   const status = deploy(cluster);
   cluster.wait(20);
-  assert.equal(status().state, 'rolling_out');
-  assert.match(describeStatus(status()), /no backup precedes it: shop-web\/0 did not work/);
+  assert.equal(status().state, 'rolling_back');
+});
+
+test('a slot that never had a volume needs no backup, and the other slots get a complete one', () => {
+  for (const others of [[shopService('db')], []]) {
+    const cluster = withUnsavedWeb(others);
+    cluster.reports = ({ app }) => (app?.service === 'shop-web' ? { has_no_volumes: true } : {});
+    const status = deploy(cluster);
+    cluster.wait(20);
+    const { backup_id: id, state } = status();
+    const backup = cluster.backups().find(({ isComplete, record }) => isComplete && record.backup_id === id);
+    assert.deepEqual([state, backup?.parts[0]?.service], ['rolling_out', others[0]?.name]);
+  }
+});
+
+test('a missing volume stops the deployment if an app has started on it, or if it has a backup', () => {
+  const started = withUnsavedWeb([]);
+  const volume = started.tables.volumes.get('shop-web')?.get('0')?.record ?? assert.fail();
+  started.put('volume', { ...volume, copies: { shop_web: 'any' } }, 'shop-web', '0');
+  const saved = new StackCluster([shopService('web')]);
+  crash(saved, 'shop-web');
+
+  for (const cluster of [started, saved]) {
+    cluster.ends = () => 'failed';
+    cluster.reports = () => ({ has_no_volumes: true });
+    const status = deploy(cluster);
+    cluster.wait(20);
+    assert.equal(status().state, 'rolling_back');
+  }
+});
+
+test('an invalid record of a target, a volume, a server or a database does not mean that there is nothing to save', () => {
+  const server = serverNamed('main');
+  const job = databaseJobOf(server, { server: 'main', stack: 'shop', name: 'web' });
+  const web = serviceOf('shop-web', { stack: 'shop', databases: [{ server: 'main', env: 'URL' }] });
+  for (const [kind, ...ids] of [
+    ['backup-target', 'far'],
+    ['volume', 'main', '0'],
+    ['service', 'main'],
+    ['service', job.name],
+  ] as const) {
+    const cluster = new StackCluster([server.service, web, job]);
+    cluster.putText(cluster.key(kind, ...ids), '{}');
+    const { failure, state } = deploy(cluster)();
+    assert.equal(state, 'rolling_back', ids[0]);
+    assert.match(failure?.message ?? '', /invalid/);
+  }
 });
 
 test('a failed backup stops the deployment of a service that has broken since its last backup', () => {
@@ -178,7 +239,7 @@ test('a failed backup stops the deployment of a service that has broken since it
   assert.equal(status().state, 'rolling_back');
 });
 
-test('a lost node stops a deployment only if it has all data of an updated service, or of a database', () => {
+test('a lost node with any data of the stack stops a deployment', () => {
   const stateAfterLoss = (lost: Service): string => {
     const cluster = new StackCluster([shopService(lost.name === 'shop-web' ? 'files' : 'web')]);
     cluster.addNode('n1');
@@ -190,7 +251,7 @@ test('a lost node stops a deployment only if it has all data of an updated servi
     return deploy(cluster)().state;
   };
   assert.deepEqual([shopService('other'), shopService('web'), postgres].map(stateAfterLoss), [
-    'rolling_out',
+    'rolling_back',
     'rolling_back',
     'rolling_back',
   ]);
@@ -261,17 +322,6 @@ test('a deployment names the flag while it waits for another backup or a prune, 
     /another backup or a prune.*--no-backup/,
   );
   assert.match(messageOf(prune), /another backup or a prune.*--no-backup/);
-});
-
-test('a broken service does not excuse the failed backup of another one', () => {
-  const cluster = new StackCluster([shopService('db')]);
-  cluster.ends = () => 'failed';
-  cluster.put('service', shopService('web'));
-  cluster.settle();
-  crash(cluster, 'shop-web');
-  const status = deploy(cluster);
-  cluster.wait(20);
-  assert.equal(status().state, 'rolling_back');
 });
 
 test('a deployment does not wait for a scheduled verification, which is repeated after its backup', () => {

@@ -106,12 +106,9 @@ export function withOutcome(status: StackStatus, history: readonly KeptDeploymen
   const state = isDone ? 'deployed' : unfinished;
   if (state === attempt.state) return status;
 
-  const { lacks_backup: _lacksBackup, message: _message, retry: _retry, ...kept } = attempt;
+  const { message: _message, retry: _retry, ...kept } = attempt;
   const next: CommitAttempt = { ...kept, state, since: timestamp(nowMs) };
   if (state === 'failed') next.message = describeFailure(deciding.status).slice(0, maxMessageLength).toWellFormed();
-  // A deployment that repairs the commit has the same images, and so takes no backup itself.
-  const lacksBackup = deploymentsOfCommit.some((kept) => kept.status?.backup_problem !== undefined);
-  if (state === 'deployed' && lacksBackup) next.lacks_backup = true;
   return { ...status, attempt: next };
 }
 
@@ -237,8 +234,7 @@ export function commitProgress(followed: Followed | undefined, { commit, request
   const { message, retry, state } = attempt;
   const name = `commit ${shortCommit(attempt.commit)}`;
   if ((commit ?? attempt.commit) !== attempt.commit) return { state: 'failed', text: `replaced by the later ${name}` };
-  if (state === 'deployed')
-    return { state: 'done', text: `${name} is deployed${attempt.lacks_backup ? ', but no backup precedes it' : ''}` };
+  if (state === 'deployed') return { state: 'done', text: `${name} is deployed` };
   if (state === 'failed') return { state: 'failed', text: `${name} has failed: ${message}` };
   if (state === 'needs_grant' && attempt.stack_revision !== revision)
     return { state: 'waiting', text: 'waiting for a controller' };

@@ -27,6 +27,8 @@ export class StackCluster extends ModelCluster {
   ends: (order: VolumeOrder) => 'done' | 'failed' | undefined = () => 'done';
   /** The databases that an agent can neither dump nor load. */
   missing: (order: VolumeOrder) => string[] | undefined = () => undefined;
+  /** What else an agent reports at the end of a step. */
+  reports: (order: VolumeOrder) => Partial<VolumeOrder['status']> = () => ({});
   endsPrunes = true;
   #count = 0;
 
@@ -61,7 +63,7 @@ export class StackCluster extends ModelCluster {
       const snapshot = { id: this.#nextId(), at: timestamp(this.nowMs), content: 'dump', ...lacks } as const;
       const result = state === 'failed' ? { problem: 'the disk is full' } : saves && { snapshot };
       const status = { ...(step && { step }), state, ...result, ...(missing && { missing_databases: missing }) };
-      this.put('volume-order', { ...order, status }, node, id);
+      this.put('volume-order', { ...order, status: { ...status, ...this.reports(order) } }, node, id);
     }
   }
 

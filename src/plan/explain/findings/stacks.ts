@@ -3,14 +3,7 @@ import { adviceIn, advise, commandFor } from '#model/core/advice.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { explain } from '#model/explain/reasons.ts';
-import {
-  describeStatus,
-  hasOutcome,
-  isRolledOut,
-  type KeptDeployment,
-  withStatuses,
-} from '#model/stacks/deployments.ts';
-import { newestWhole } from '#plan/backups/stack-backups.ts';
+import { describeStatus, hasOutcome, type KeptDeployment, withStatuses } from '#model/stacks/deployments.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { byId } from '#plan/core/entries.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
@@ -37,7 +30,7 @@ export function deploymentsOf({ deployments, deploymentStatuses }: ClusterTables
   return withStatuses(recordsOf(deployments.get(stack)), recordsOf(deploymentStatuses.get(stack)));
 }
 
-/** Finds the stacks whose latest deployment has failed or lacks its backup, or whose deployment or deletion is only partly done. */
+/** Finds the stacks whose latest deployment has failed, or whose deployment or deletion is only partly done. */
 function deploymentFindings({ tables }: IndexedFacts): ClusterFinding[] {
   const services = Map.groupBy(recordsOf(tables.services), ({ stack }) => stack);
   const stacks = new Set([...tables.stacks.keys(), ...tables.deployments.keys()]);
@@ -45,7 +38,7 @@ function deploymentFindings({ tables }: IndexedFacts): ClusterFinding[] {
     const history = deploymentsOf(tables, stack);
     const record = tables.stacks.get(stack)?.record;
     const notWhole = record && whyNotWhole(record, history, services.get(stack) ?? []);
-    const findings = [...latestFailureFindings(stack, history), ...missingBackupFindings(tables, stack, history)];
+    const findings = latestFailureFindings(stack, history);
     return notWhole ? [...findings, findingOf(`stack/${stack}`, notWhole, { stack })] : findings;
   });
 }
@@ -57,21 +50,6 @@ function latestFailureFindings(stack: string, [latest]: readonly KeptDeployment[
   const advice = adviceIn(latest.status) ?? adviceOn('deployment_partial', {}, { stack });
   const reason = { reason: 'deployment_failed', message: failure.message, since };
   return [quiet(findingOf(`stack/${stack}`, reason, { stack, advice }))];
-}
-
-/** Finds the last deployment that has continued without its backup, until a backup of it or of a later one is complete. */
-function missingBackupFindings(
-  tables: ClusterTables,
-  stack: string,
-  history: readonly KeptDeployment[],
-): ClusterFinding[] {
-  const { cancelled = 0 } = tables.stacks.get(stack)?.record ?? {};
-  const status = history.find((kept) => kept.status?.backup_problem !== undefined && isRolledOut(kept))?.status;
-  if (status?.backup_problem === undefined || status.number <= cancelled) return [];
-  if ((newestWhole(tables, stack)?.record.deployment ?? 0) >= status.number) return [];
-
-  const reason = explain('deployed_without_backup', { stack, number: status.number, problem: status.backup_problem });
-  return [findingOf(`stack/${stack}`, { ...reason, since: status.started_at }, { stack })];
 }
 
 /**

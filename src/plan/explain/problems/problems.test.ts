@@ -5,7 +5,6 @@ import type { Stack } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { textsOf } from '#plan/stacks/deployment-records.ts';
-import { StackCluster } from '#plan/backups/testing/stack-cluster.ts';
 import { historyOf } from '#plan/stacks/testing/history.ts';
 import { type Asked, askProblems } from '#plan/explain/testing/ask.ts';
 
@@ -254,22 +253,6 @@ test('a stack that is not wholly on one deployment has a problem, once that depl
   assert.deepEqual(linesAfter({ dropped, status: { state: 'verifying' } }), []);
   assert.deepEqual(linesAfter({ services }, { cancelled: 1 }), ['warning stack/shop deletion_partial']);
   assert.deepEqual(linesAfter({}, { cancelled: 1 }), [], 'a service that no deployment has written is not left over');
-});
-
-test('a deployment without its backup is a warning, until a backup of it is complete', () => {
-  const cluster = new StackCluster();
-  const [{ status, ...deployment } = assert.fail()] = historyOf({
-    version: '0'.repeat(16),
-    status: { applied: true, backup_problem: 'a lost node' },
-  });
-  cluster.put('stack', { stack: 'shop', deployment: 1 }, 'shop');
-  cluster.put('deployment', deployment, 'shop', '1');
-  cluster.put('deployment-status', status ?? assert.fail(), 'shop', '1');
-  const warns = (): boolean => lines(cluster).includes('warning stack/shop deployed_without_backup');
-  assert.equal(warns(), true);
-
-  cluster.backUp();
-  assert.equal(warns(), false);
 });
 
 test('damaged backups are a warning, and critical if no other backup of their slot is left', () => {

@@ -7256,6 +7256,10 @@ export interface StackBackup {
    */
   deployment_uid?: string;
   /**
+   * How far back the stack's `keep` reached when it started. It outlives the stack.
+   */
+  retention_days?: number;
+  /**
    * The slots with the data of the stack.
    *
    * @maxItems 1000

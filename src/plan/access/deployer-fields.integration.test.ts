@@ -78,7 +78,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   'stack-backup': {
     // A deployer writes only these: `src/plan/backups/access.test.ts`.
     harmless: 'stack backup_id trigger created_at pause',
-    executes: `before started_at deployment deployment_uid parts.service parts.slot parts.sources parts.databases
+    executes: `before started_at deployment deployment_uid retention_days parts.service parts.slot parts.sources parts.databases
       parts.saved.id parts.saved.target parts.saved.at parts.problem ended_at problem phase phase_since is_instant why_apart paused_ms`,
   },
   'database-change': {

@@ -13,7 +13,7 @@ import { minRetentionDaysOf, type Snapshot, sparingLastDumps, surplusSnapshots }
 import { isSpared } from './second-writer.ts';
 import { backupSettingsOf } from './settings.ts';
 import { hasInvalidStack, type Subject } from './slot-data.ts';
-import { isDeleted, isOld, keptRuns } from './stack-retention.ts';
+import { expiryOfDeleted, isDeleted, keptRuns } from './stack-retention.ts';
 
 /** How many backups of a server all its stacks keep together. A full record would lose its oldest ones, of any stack. */
 const maxKeptForStacks = 600;
@@ -72,6 +72,7 @@ export function expiriesOf(tables: ClusterTables, record: Backup, nowMs: number)
   // Nodes take no locks, so a prune would delete the data of another cluster's running backup.
   if (record.second_writer_at !== undefined && record.second_writer_at >= (record.saved_at ?? '')) return [];
 
+  const isOld = expiryOfDeleted(tables, record.stack ?? '', nowMs);
   return [...tables.backupTargets.values()].flatMap(({ record: target }) => {
     const recorded = record.snapshots.filter((backup) => isOwnAt(backup, target.name) && backup.found_at === undefined);
     const newest = recorded.find((backup) => isIntact(record, backup));
@@ -83,7 +84,7 @@ export function expiriesOf(tables: ClusterTables, record: Backup, nowMs: number)
     const newestMs = parseTimestamp(newest.at) ?? 0;
     const times = { newestMs, trustedMs: hasDeletedStack ? nowMs : newestMs };
     const expiring = expiringWith(tables, subject, { ...record, snapshots: earlier }, target, times);
-    const young = hasDeletedStack ? earlier.filter((backup) => !isOld(backup, nowMs)) : [];
+    const young = hasDeletedStack ? earlier.filter(({ at }) => !isOld(at)) : [];
     const old = expiring.filter((id) => !young.some((backup) => backup.id === id));
     const forget = sparingLastDumps(old, recorded);
     const isNeeded = forget.length > 0 || staleIndexAt(record, target.name) !== undefined;

@@ -22,6 +22,16 @@ const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | str
   monthly: (atMs) => timestamp(atMs).slice(0, 7),
 };
 
+const daysOfPeriod: Record<keyof Keep, number> = { last: 0, hourly: 1 / 24, daily: 1, weekly: 7, monthly: 30.5 };
+
+/** Returns how many days a retention reaches back. `intervalMs`: the time between two backups. */
+export function reachInDays(keep: Keep, intervalMs: number): number {
+  const reaches = Object.entries(daysOfPeriod).map(
+    ([name, days]) => (keep[name as keyof Keep] ?? 0) * Math.max(days, intervalMs / dayMs),
+  );
+  return Math.ceil(Math.max(...reaches));
+}
+
 /** Returns the number of days whose first backup a target keeps. */
 export const minRetentionDaysOf = ({ min_retention_days: days = 7 }: BackupTarget): number => days;
 

@@ -17,8 +17,8 @@ import { keepOf } from './stack-schedule.ts';
 /** How many records of incomplete backups stay. */
 const keptIncomplete = 10;
 
-/** The age at which the backups of a deleted stack expire: as far as the default retention reaches back. */
-const maxAgeOfDeletedMs = 183 * dayMs;
+/** How long the backups of a deleted stack stay at least: as far as the default retention reaches back. */
+const minDaysOfDeleted = 183;
 
 /** Checks whether a stack has neither a record, valid or not, nor services. */
 export function isDeleted(tables: ClusterTables, stack: string): boolean {
@@ -26,9 +26,14 @@ export function isDeleted(tables: ClusterTables, stack: string): boolean {
   return !hasRecord && servicesOf(tables, stack).length === 0;
 }
 
-/** Checks whether a backup is so old that it expires if its stack is deleted. */
-export function isOld({ at }: { at: string }, nowMs: number): boolean {
-  return nowMs - (parseTimestamp(at) ?? nowMs) > maxAgeOfDeletedMs;
+/**
+ * Returns a function that checks whether a backup is so old that it expires if its stack is deleted. The settings are
+ * deleted with the stack, so the longest retention that its runs have recorded counts.
+ */
+export function expiryOfDeleted(tables: ClusterTables, stack: string, nowMs: number): (at: string) => boolean {
+  const recorded = runEntriesOf(tables, stack).map(({ record }) => record.retention_days ?? 0);
+  const maxAgeMs = Math.max(minDaysOfDeleted, ...recorded) * dayMs;
+  return (at) => nowMs - (parseTimestamp(at) ?? nowMs) > maxAgeMs;
 }
 
 /**
@@ -47,10 +52,12 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
   const timeOf = ({ at }: WholeBackup): number => parseTimestamp(at) ?? 0;
   const trusted = complete.filter((backup) => !isAhead(timeOf(backup), trustedMs));
   const indexes = keptByTime(trusted.map(timeOf), keepOf(tables, stack), minDaysOf(tables, trusted));
-  // No new backup of a deleted stack replaces one that has lost a part.
-  const counted = tables.stacks.has(stack)
-    ? trusted.filter((_, index) => indexes.has(index))
-    : succeeded.filter((backup) => !isOld(backup, trustedMs));
+  // A deletion begins with the services, and so with their settings. No new backup then replaces one that has lost a part.
+  const isOld = expiryOfDeleted(tables, stack, trustedMs);
+  const counted =
+    servicesOf(tables, stack).length > 0
+      ? trusted.filter((_, index) => indexes.has(index))
+      : succeeded.filter(({ at }) => !isOld(at));
 
   const restored = [...tables.moves.values()].flatMap(({ record }) =>
     hasEnded(record) ? [] : (record.restore?.run ?? []),
@@ -98,8 +105,8 @@ export function droppedRuns({ snapshot }: PlanContext, stack: string): Entry<Sta
 /** Returns the records of a deleted stack's old backups that can no longer be restored whole. */
 export function expiredRuns({ snapshot }: PlanContext, stack: string): Entry<StackBackup>[] {
   const { tables } = snapshot;
+  const isOld = expiryOfDeleted(tables, stack, trustedNowMs(snapshot));
   return runEntriesOf(tables, stack).filter(
-    ({ record }) =>
-      isOld({ at: record.created_at }, trustedNowMs(snapshot)) && !wholeBackupOf(tables, record).isComplete,
+    ({ record }) => isOld(record.created_at) && !wholeBackupOf(tables, record).isComplete,
   );
 }

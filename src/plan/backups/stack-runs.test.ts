@@ -385,6 +385,40 @@ test('after six months, a deleted stack keeps only its newest backup of a shared
   assert.deepEqual(remaining(), [runs.slice(0, 1), runs.slice(0, 1)]);
 });
 
+test('the backups of a deleted stack stay as long as its keep reaches back', () => {
+  for (const backup of [{ keep: { monthly: 12 } }, { keep: { last: 12 }, schedule: String(30 * 24 * hourS) }]) {
+    const cluster = withOnlyDatabase({ backup });
+    for (let month = 0; month < 2; month++) cluster.wait(31 * 24 * hourS);
+    const runs = (): string[] => cluster.snapshotsOf('main').flatMap(({ run }) => run ?? []);
+    const before = runs();
+    assert.equal(before.length, 3);
+
+    deleteShop(cluster);
+    for (let month = 0; month < 9; month++) cluster.wait(30 * 24 * hourS);
+    assert.deepEqual(runs(), before);
+    assert.equal(cluster.backups().filter(({ isComplete }) => isComplete).length, 3);
+
+    for (let month = 0; month < 5; month++) cluster.wait(30 * 24 * hourS);
+    assert.deepEqual(runs(), before.slice(0, 1));
+  }
+});
+
+test('the keep of its services still counts while a stack that is being deleted has only its record', () => {
+  const cluster = withOnlyDatabase({ backup: { keep: { last: 5 } } });
+  for (let hour = 0; hour < 4; hour++) cluster.wait(hourS);
+  cluster.delete(cluster.key('service', 'shop-web'));
+  assert.equal(keptRuns(cluster.tables, 'shop', cluster.nowMs).size, 5);
+});
+
+test("an operator deletes no backup of a deleted stack's volumes that its keep still reaches", () => {
+  const cluster = new StackCluster([shopService('db', { backup: { keep: { monthly: 12 } } })]);
+  for (let month = 0; month < 2; month++) cluster.wait(31 * 24 * hourS);
+  deleteShop(cluster);
+  cluster.wait(270 * 24 * hourS);
+  const record = cluster.tables.backups.get('shop-db')?.get('0')?.record ?? assert.fail();
+  assert.deepEqual(expiriesOf(cluster.tables, record, cluster.nowMs), []);
+});
+
 test('a recent backup of a deleted stack keeps its other parts if one is lost', () => {
   const cluster = new StackCluster();
   const run = runOf(cluster.newest().record);

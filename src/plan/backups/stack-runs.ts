@@ -23,6 +23,7 @@ import {
   whyPartsUnknown,
 } from './stack-backups.ts';
 import { droppedRuns, expiredRuns, isDeleted } from './stack-retention.ts';
+import { retentionDaysOf } from './stack-schedule.ts';
 import { planStackTimers } from './stack-timer.ts';
 
 /** The limit of the schema. */
@@ -69,7 +70,7 @@ function start(context: PlanContext, entry: Entry<StackBackup>, busySlots: Set<s
   if (parts.some((part) => part.databases && busySlots.has(slotName(part)))) return;
   const problem = whyNotStarted(tables, stack, parts);
 
-  const started = { ...entry.record, started_at: now };
+  const started = { ...entry.record, started_at: now, retention_days: retentionDaysOf(context, stack) };
   const { record, writes } =
     problem === undefined
       ? withPause(context, { ...started, ...runningDeploymentOf(tables, stack), parts })

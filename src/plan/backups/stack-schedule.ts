@@ -7,11 +7,12 @@ import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { marker } from '#model/databases/marker.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
-import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterSnapshot, type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { frequentVerifyCron, verifiesBeside } from './frequent.ts';
+import { reachInDays } from './retention.ts';
 import { backupSettingsOf, type EffectiveBackup } from './settings.ts';
 import type { Subject } from './slot-data.ts';
 import {
@@ -130,13 +131,15 @@ export function sharedScheduleOf(
   const ofStack = backupSettingsOf({ stack }, snapshot.tables).schedule;
   if (schedules.some((schedule) => sameJson(schedule, ofStack))) return ofStack;
 
-  // It counts from a fixed time, so that each plan chooses the same one.
-  const spanOf = (schedule: Schedule): number => {
-    let atMs = 0;
-    for (let run = 0; run < comparedRuns; run++) atMs = snapshot.schedules.nextRun(schedule, atMs) ?? atMs;
-    return atMs;
-  };
-  return schedules.toSorted((a, b) => spanOf(b) - spanOf(a))[0];
+  return schedules.toSorted((a, b) => intervalOf(snapshot, b) - intervalOf(snapshot, a))[0];
+}
+
+/** Returns the mean time between the runs of a schedule. It counts from a fixed time, so that all plans agree. */
+function intervalOf({ schedules }: ClusterSnapshot, schedule: Schedule): number {
+  const firstMs = schedules.nextRun(schedule, 0) ?? 0;
+  let atMs = firstMs;
+  for (let run = 0; run < comparedRuns; run++) atMs = schedules.nextRun(schedule, atMs) ?? atMs;
+  return (atMs - firstMs) / comparedRuns;
 }
 
 /** Returns the settings of a stack's services that have a database on a server, unless their backups are off. */
@@ -169,9 +172,23 @@ export function slotSettingsOf(tables: ClusterTables, name: string): EffectiveBa
  * databases, or else that of the stack.
  */
 export function keepOf(tables: ClusterTables, stack: string): EffectiveBackup['keep'] {
-  const ofSlots = ownSlotsOf(tables, stack).map(({ settings }) => settings);
-  const [first, ...others] = (ofSlots.length > 0 ? ofSlots : consumerSettingsOf(tables, stack)).map(({ keep }) => keep);
+  const [first, ...others] = settingsOfData(tables, stack).map(({ keep }) => keep);
   return first && others.every((other) => sameJson(other, first)) ? first : backupSettingsOf({ stack }, tables).keep;
+}
+
+function settingsOfData(tables: ClusterTables, stack: string): EffectiveBackup[] {
+  const ofSlots = ownSlotsOf(tables, stack).map(({ settings }) => settings);
+  return ofSlots.length > 0 ? ofSlots : consumerSettingsOf(tables, stack);
+}
+
+/** Returns how many days the longest retention of a stack or of its services reaches back, with its schedule. */
+export function retentionDaysOf(context: PlanContext, stack: string): number {
+  const { snapshot } = context;
+  const settings = settingsOfData(snapshot.tables, stack);
+  const schedule = sharedScheduleOf(context, stack, settings);
+  const intervalMs = schedule ? intervalOf(snapshot, schedule) : 0;
+  const keeps = [keepOf(snapshot.tables, stack), ...settings.map(({ keep }) => keep)];
+  return Math.max(...keeps.map((keep) => reachInDays(keep, intervalMs)));
 }
 
 /** Checks whether a stack's deployment is under way. A paused one does not count, because it may wait without end. */

@@ -102,3 +102,29 @@ test('a recover that could not work is refused, and nothing is written', async (
   await schedule(['0 9,10 * * *'], 2, /up to 23h apart.*older than 5m/s);
   assert.deepEqual((await record())?.backup_overrides, { schedule: '* * * * *', max_age_s: 300 });
 });
+
+test('--recover warns of a bind mount, but not of a socket or one that is read-only', async (t) => {
+  const { deploy, schedule } = await start(t);
+  const volumes = ['data:/data', '/srv/media:/media', '/srv/fonts:/fonts:ro', '/run/mail.sock:/mail.sock'];
+  await deploy(filesOf({ web: { volumes } }), '--allow-host-access');
+  const output = await schedule(['--recover'], 0);
+  assert.deepEqual(output.match(/cannot restore \S+ \S+ is a bind mount/g), [
+    'cannot restore shop-web: /srv/media is a bind mount',
+  ]);
+});
+
+test('--recover warns of a database server that has neither replicas nor its own recover', async (t) => {
+  const { context, deploy, schedule } = await start(t);
+  for (const [id, ip] of Object.entries({ b: '10.0.0.2', c: '10.0.0.3' })) {
+    await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip, state: 'active' });
+    await putAlive(context, id);
+  }
+  await expect(run(context, ['db', 'create', 'postgres:17', 'single']), 0);
+  await expect(run(context, ['db', 'create', 'postgres:17', 'triple', '--replicas', '3']), 0);
+  const databases = ['single', 'triple'].map((server) => ({ server, env: `${server.toUpperCase()}_URL` }));
+  await deploy(filesOf({ web: { 'x-photoncloud': { databases } } }));
+  const output = await schedule(['--recover'], 0);
+  assert.deepEqual(output.match(/does not cover the database server \w+/g), [
+    'does not cover the database server single',
+  ]);
+});

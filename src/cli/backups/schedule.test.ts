@@ -128,3 +128,10 @@ test('--recover warns of a database server that has neither replicas nor its own
     'does not cover the database server single',
   ]);
 });
+
+test('a schedule that pauses at night or on weekends is too rare for a short maximum age', async (t) => {
+  const { schedule } = await start(t);
+  const refused = (cron: string, gap: RegExp) => schedule([cron, '--recover', '--max-age', '2h'], 2, gap);
+  await refused('* * * * 1-5', /up to 2d\S* apart/);
+  await refused('* 6-22 * * *', /up to 8h apart/);
+});

@@ -8,6 +8,7 @@ import { withoutUndefined } from '#model/core/json.ts';
 import { marker } from '#model/databases/marker.ts';
 import { requestedDatabasesOf } from '#model/databases/requests.ts';
 import { dataVolumes, isMachineFile, replicatedVolumeOf } from '#model/volumes/mounts.ts';
+import { isFrequent } from '#plan/backups/frequent.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import { backupSettingsOf, type EffectiveBackup } from '#plan/backups/settings.ts';
 import { servicesOf } from '#plan/backups/stack-backups.ts';
@@ -31,8 +32,9 @@ export interface ScheduleChange {
 
 const eachMinute = '* * * * *';
 const minDefaultAgeMs = 300_000;
-/** How many backups are examined for the longest time between two. */
-const examinedRuns = 64;
+const hourMs = 3_600_000;
+/** How many backups are examined for the longest time between two. Hourly ones then span more than a week. */
+const examinedRuns = 200;
 
 const addTarget = (): Advice => commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' });
 
@@ -90,7 +92,16 @@ function refuseChange(tables: ClusterTables, record: Stack, { noRecover, recover
     });
 }
 
-function longestGapMs({ nowMs, schedules }: Facts, schedule: Schedule): number {
+/** Returns the longest time between two backups. If a frequent schedule skips hours, that is rounded up to hours. */
+function longestGapMs(facts: Facts, schedule: Schedule): number {
+  if (!isFrequent(schedule)) return examinedGapMs(facts, schedule);
+
+  // The examined runs of a frequent schedule may end before its pause at night or on the weekend.
+  const hourlyGapMs = examinedGapMs(facts, { ...schedule, cron: schedule.cron.replace(/\S+/, '0') });
+  return hourlyGapMs > hourMs ? hourlyGapMs : examinedGapMs(facts, schedule);
+}
+
+function examinedGapMs({ nowMs, schedules }: Facts, schedule: Schedule): number {
   let longestMs = 0;
   let lastMs = schedules.nextRun(schedule, nowMs);
   for (let run = 0; run < examinedRuns && lastMs !== undefined; run++) {

@@ -135,3 +135,10 @@ test('a schedule that pauses at night or on weekends is too rare for a short max
   await refused('* * * * 1-5', /up to 2d\S* apart/);
   await refused('* 6-22 * * *', /up to 8h apart/);
 });
+
+test('--recover does not choose a backup each minute for an app that stops for it', async (t) => {
+  const { record, schedule } = await start(t, filesOf({ top: { backup: { stop: true } } }));
+  await schedule(['--recover'], 2, /shop-web stops for each backup, and would do so each minute/);
+  assert.equal((await record())?.backup_overrides, undefined);
+  await schedule(['@hourly', '--recover'], 0, /shop-web stops for each backup\n.*up to 2 hours old/s);
+});

@@ -51,7 +51,7 @@ export function planBackupOverrides(facts: Facts, record: Stack, change: Schedul
   refuseChange(facts.tables, record, change);
   if (change.maxAge !== undefined && !recovers) throw refusal(stack, 'a maximum age needs recover', 'Add --recover');
 
-  const requested = change.schedule ?? before.schedule ?? (change.recover ? eachMinute : undefined);
+  const requested = change.schedule ?? before.schedule ?? impliedSchedule(facts.tables, stack, change);
   const overrides = withoutUndefined<BackupOverrides>({ schedule: requested === 'default' ? undefined : requested });
   if (!recovers) return overrides;
 
@@ -74,6 +74,24 @@ export function planBackupOverrides(facts: Facts, record: Stack, change: Schedul
       'Give it a more frequent schedule, or a longer --max-age',
     );
   return { ...overrides, max_age_s: Math.ceil(maxAgeMs / 1000) };
+}
+
+/** Returns the schedule that `recover` gives a stack without one. Throws if that would keep stopping a service. */
+function impliedSchedule(tables: ClusterTables, stack: string, { recover }: ScheduleChange): string | undefined {
+  if (!recover) return undefined;
+  const stopping = servicesOf(tables, stack).find((service) => stopsAtStackSchedule(tables, service));
+  if (!stopping) return eachMinute;
+  throw refusal(
+    stack,
+    `${stopping.name} stops for each backup, and would do so each minute`,
+    'Name a schedule, such as @hourly, or replace backup.stop with backup.pause',
+  );
+}
+
+function stopsAtStackSchedule(tables: ClusterTables, service: Service): boolean {
+  const { backup, kind, metadata, run } = service;
+  const followsStack = backup?.enabled !== false && backup?.schedule === undefined && metadata?.[marker] !== 'server';
+  return followsStack && kind !== 'job' && dataVolumes(run).length > 0 && backupSettingsOf(service, tables).stops;
 }
 
 function refusal(stack: string, problem: string, next: string | Advice): PhotonError {
@@ -112,11 +130,13 @@ function examinedGapMs({ nowMs, schedules }: Facts, schedule: Schedule): number 
   return longestMs;
 }
 
-/** Returns what keeps the schedule of a stack from covering all its data. */
+/** Returns what keeps the schedule of a stack from covering all its data, and the services that it stops. */
 export function scheduleWarnings(tables: ClusterTables, record: Stack): (string | Advice)[] {
   if (tables.backupTargets.size === 0) return [advise`No backup runs until the cluster has a target: ${addTarget()}`];
 
-  return servicesOf(tables, record.stack).flatMap(({ backup, name }) => {
+  return servicesOf(tables, record.stack).flatMap((service) => {
+    const { backup, name } = service;
+    if (stopsAtStackSchedule(tables, service)) return `${name} stops for each backup`;
     if (backup?.enabled === false) return `${name} has turned its own backups off`;
     return backup?.schedule === undefined ? [] : `${name} keeps its own schedule, ${backup.schedule}`;
   });

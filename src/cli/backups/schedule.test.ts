@@ -11,8 +11,8 @@ import { backupSettingsOf } from '#plan/backups/settings.ts';
 
 const s3 = { type: 's3', location: 'https://s3.example/bucket' };
 
-function filesOf({ top = {}, web = {} } = {}) {
-  const services = { web: { image: 'localhost/web:1', volumes: ['data:/data'], ...web } };
+function filesOf({ others = {}, top = {}, web = {} } = {}) {
+  const services = { web: { image: 'localhost/web:1', volumes: ['data:/data'], ...web }, ...others };
   return { 'compose.yaml': JSON.stringify({ 'x-photoncloud': top, services, volumes: { data: null } }) };
 }
 
@@ -141,4 +141,19 @@ test('--recover does not choose a backup each minute for an app that stops for i
   await schedule(['--recover'], 2, /shop-web stops for each backup, and would do so each minute/);
   assert.equal((await record())?.backup_overrides, undefined);
   await schedule(['@hourly', '--recover'], 0, /shop-web stops for each backup\n.*up to 2 hours old/s);
+});
+
+test("--recover warns of a job that writes to the app's volume, and of a service's own directory target", async (t) => {
+  const { context, deploy, schedule } = await start(t);
+  const near = { name: 'near', storage: { type: 'directory', location: '/near' }, created_at: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'backup-target', 'near'), near);
+  const jobOf = (volume: string) => ({ image: 'localhost/job:1', volumes: [volume] });
+  const done = { condition: 'service_completed_successfully' };
+  const web = { depends_on: { check: done, migrate: done }, 'x-photoncloud': { backup: { target: 'near' } } };
+  await deploy(filesOf({ web, others: { check: jobOf('data:/data:ro'), migrate: jobOf('data:/data') } }));
+
+  const output = await schedule(['--recover'], 0, /shop-web keeps its own target, near, which is not on S3 or SFTP/);
+  assert.deepEqual(output.match(/cannot restore \S+ the job \S+ writes to \w+/g), [
+    'cannot restore shop-web: the job shop-migrate writes to shop_data',
+  ]);
 });

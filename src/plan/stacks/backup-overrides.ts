@@ -158,15 +158,22 @@ export function outdatedRecoverWarnings(facts: Facts, record: Stack, overrides: 
 /** Returns the price of `recover` for a stack, and what would keep it from restoring all its data. */
 export function recoverWarnings({ isPartial, tables }: Facts, stack: string): string[] {
   const services = servicesOf(tables, stack).filter(({ kind }) => kind !== 'job');
+  const jobs = servicesOf(tables, stack).filter(({ kind }) => kind === 'job');
   const warnings = ['With recover, an outage of the store stops the app, so that two copies of it never run'];
 
   const machines = new Set(tables.liveness.keys().map((node) => machineOf(tables, node)));
   if (!isPartial && machines.size < 2) warnings.push('No second machine is up, so recover has none to restore it on');
 
   for (const { name, run } of services)
-    for (const { source } of dataVolumes(run))
-      if (source.startsWith('/') && !isMachineFile(source))
-        warnings.push(`recover cannot restore ${name}: ${source} is a bind mount. Use a named volume instead`);
+    for (const { source } of dataVolumes(run)) {
+      const obstacle = whyNotRestored(source, jobs);
+      if (obstacle !== undefined) warnings.push(`recover cannot restore ${name}: ${obstacle}`);
+    }
+
+  for (const { backup: { target: own } = {}, name } of services) {
+    const target = tables.backupTargets.get(own ?? '')?.record;
+    if (target && !isRemote(target)) warnings.push(`${name} keeps its own target, ${own}, which is not on S3 or SFTP`);
+  }
 
   const attached = services.flatMap(requestedDatabasesOf).map(({ server }) => server);
   const ownServers = services.filter(({ metadata }) => metadata?.[marker] === 'server').map(({ name }) => name);
@@ -174,6 +181,14 @@ export function recoverWarnings({ isPartial, tables }: Facts, stack: string): st
     if (!survivesItsNode(tables.services.get(name)?.record))
       warnings.push(`This does not cover the database server ${name}, which needs replicas or its own recover`);
   return warnings;
+}
+
+/** Returns why the controller would not restore a volume by itself, or undefined. */
+function whyNotRestored(source: string, jobs: readonly Service[]): string | undefined {
+  if (isMachineFile(source)) return undefined;
+  if (source.startsWith('/')) return `${source} is a bind mount. Use a named volume instead`;
+  const writer = jobs.find(({ run }) => dataVolumes(run).some((volume) => volume.source === source));
+  return writer && `the job ${writer.name} writes to ${source} too. Mount it read-only there`;
 }
 
 function survivesItsNode(server: Service | undefined): boolean {

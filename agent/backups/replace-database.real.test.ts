@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
-import { dumpMount, dumpOf, orderAppOf, replacementOf, type Work } from '#plan/backups/dumps.ts';
+import { dumpMount, dumpOf, orderAppOf, replacementOf, unloadedCode, type Work } from '#plan/backups/dumps.ts';
 import { loginsFile, parseImage } from '#plan/databases/engines.ts';
 import type { Output } from '#testing/cluster.ts';
 import { databaseImages, databaseImport } from '#testing/database-images.ts';
@@ -174,7 +174,7 @@ for (const image of ['postgres', 'mariadb'] as const)
       else await writeFile(file, 'no archive');
 
       const { code, stderr } = await server.replace(broken, 'app_shop_db', 'app_shop_db', 'before_broken');
-      assert.notEqual(code, 0);
+      assert.equal(code, unloadedCode);
       assert.match(stderr, image === 'mariadb' ? /DELETE command denied/ : /valid archive/);
       assert.doesNotMatch(stderr, /--trust/);
       assert.equal(await server.query('app_shop_db', items), '1TEA\n2MILK');

@@ -4,7 +4,14 @@
 import { writeFile } from 'node:fs/promises';
 import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { bareRolesOf, databaseKinds, dumpMount, replacementOf, selectDatabase } from '#plan/backups/dumps.ts';
+import {
+  bareRolesOf,
+  databaseKinds,
+  dumpMount,
+  replacementOf,
+  selectDatabase,
+  unloadedCode,
+} from '#plan/backups/dumps.ts';
 import { specBesideApp, specForLoad, withDump } from '#plan/backups/one-shots.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 import { findOrderedSnapshot } from './restore.ts';
@@ -60,7 +67,12 @@ export async function replaceDatabase(context: BackupContext, run: OrderRun): Pr
     const unit = unitOf(app);
     if (!unit) throw new PhotonError('process_failed', `${app.service}/${app.slot} does not run`);
     const beside = specBesideApp(spec, scripts.replace, app, described, unit);
-    await session.runOnce(what, withDump(beside, dump, false), { signal });
+    run.report({ may_be_replaced: true });
+    const errors = await session.runOnce(what, withDump(beside, dump, false), { signal, tolerated: unloadedCode });
+    if (errors === undefined) return;
+
+    run.report({});
+    throw new PhotonError('process_failed', `${what} failed: ${errors}`);
   });
   return { snapshot: toSaved(snapshot) };
 }

@@ -103,6 +103,36 @@ test('a stack rolls back only once all its data is replaced, and an interrupted 
   );
 });
 
+/** Starts a restore, and lets its first move switch and its second one fail. */
+async function failHalfway({ context, put }: Awaited<ReturnType<typeof start>>): Promise<void> {
+  const restoring = collect(restoreStack(context, { stack: 'shop', withDeployment: true, confirm: true }));
+  await context.clock.until(async () => (await readRecords(context, 'move')).length === 2, 60_000, 'the moves');
+  const states = [{ phase: 'starting', switched_at: at }, { phase: 'failed' }];
+  for (const [index, move] of (await readRecords(context, 'move')).entries()) {
+    const restore = { ...move.restore, holds: true };
+    await put('move', [move.service, move.move_id], { ...move, ...states[index], restore });
+  }
+
+  const { pending } = (await settle(context, restoring)).result;
+  assert.match(pending?.advice ?? '', /backup restore shop 5f0c1a2e --with-deployment/);
+}
+
+test('a restore that has failed halfway is not continued with the rest of its moves', async (t) => {
+  const project = await start(t);
+  await failHalfway(project);
+  const again = ['backup', 'restore', 'shop', '5f0c1a2e', '--with-deployment', '--yes'];
+  await expect(run(project.context, again), 2, /another restore of it is under way/);
+  assert.equal((await project.record())?.deployment, 2);
+});
+
+test('an operator who cancels a restore that has failed halfway releases the stack', async (t) => {
+  const project = await start(t);
+  await failHalfway(project);
+  const failed = async () => (await readRecords(project.context, 'move')).find(({ phase }) => phase === 'failed');
+  await expect(run(project.context, ['activity', 'cancel', 'move', `shop-shop/${(await failed())?.move_id}`]), 0);
+  assert.deepEqual([(await failed())?.desired, (await failed())?.restore?.holds], ['cancelled', undefined]);
+});
+
 test('no data is replaced if the rollback lacks its grant', async (t) => {
   const { context, record } = await start(t, { privileged: true });
   const restoring = collect(restoreStack(context, { stack: 'shop', withDeployment: true, confirm: true }));

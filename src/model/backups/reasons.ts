@@ -180,6 +180,14 @@ export const backupReasons = {
       advise`if the restore command has ended, run it again: ${commandFor('restoreStack', { stack, withDeployment: true })}. Any other deployment also starts the stack`,
     'notice',
   ),
+  restore_mixed: row(
+    { stack: 'text', move: 'text', backup: 'text?', held_deployment: 'number?', problem: 'text?' },
+    ({ problem = 'no reason is recorded', stack }) =>
+      `${stack} stays stopped, because its restore may have replaced only a part of its data: ${problem}`,
+    (_, { backup, held_deployment: heldDeployment, move, stack }) =>
+      advise`fix the cause, and finish the restore: ${commandFor('restoreStack', { stack, backup, withDeployment: heldDeployment !== undefined })}. The previous data is kept. To start the stack on mixed data instead: ${commandFor('cancelActivity', { kind: 'move', name: move })}`,
+    'critical',
+  ),
   data_not_restored: row(
     { volume: 'text' },
     ({ volume }) => `the data of ${volume} was lost with its machine, and is not restored yet`,

@@ -3508,6 +3508,10 @@ export interface DatabaseChange {
      */
     is_trusted?: boolean;
     /**
+     * With `snapshot`: a node has got its order, and has not reported a failure that leaves `database` unchanged.
+     */
+    may_be_replaced?: boolean;
+    /**
      * The revision of the store at which the move had ended. The jobs of the databases run after it.
      */
     restored_at?: number;
@@ -5029,7 +5033,7 @@ export interface Move {
      */
     mismatch?: string;
     /**
-     * The users of the data are stopped for it.
+     * The users of the data are stopped for it. If the restore of a stack fails after it has replaced data, they stay stopped until this is removed.
      */
     holds?: boolean;
     /**
@@ -5056,6 +5060,10 @@ export interface Move {
      * An id that all moves of one stack's restore share. They stop, switch and fail together, and hold the whole stack.
      */
     together?: DnsLabel;
+    /**
+     * With `together`: the stack.
+     */
+    stack?: DnsLabel;
     /**
      * The deployment that must not start on the restored data.
      */
@@ -5086,6 +5094,10 @@ export interface Move {
        * Once it is replaced: the new name of the previous database.
        */
       kept_as?: string;
+      /**
+       * Its restore has failed, and has certainly not changed it.
+       */
+      is_unchanged?: boolean;
       /**
        * Why it was not replaced.
        */
@@ -5805,6 +5817,10 @@ export interface OrderStatus {
    * After a failed backup: none of its volumes exists on the node, and no snapshot has one.
    */
   has_no_volumes?: boolean;
+  /**
+   * For the task `replace`: the database in use may have changed, even if the step fails.
+   */
+  may_be_replaced?: boolean;
   /**
    * After a backup: an interrupted run of this order has saved a snapshot too.
    */

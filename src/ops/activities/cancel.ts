@@ -2,6 +2,7 @@
 import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { type ActivityId, type ActivityKind, activityIdText } from '#model/activities/activity.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { Move } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { isUnderWay, returning } from '#model/stacks/takeover.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -10,9 +11,10 @@ import { readOne } from '#ops/store/read.ts';
 import { completeName } from '#ops/store/short-names.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { rebootId } from '#plan/activities/reboot.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { movesNamed } from '#plan/moves/named.ts';
 import { isPastReturn } from '#plan/moves/together.ts';
-import { isBeforeSwitch, slotName } from '#plan/volumes/move-record.ts';
+import { holdsMixedData, isBeforeSwitch, movesWith, slotName, withoutHold } from '#plan/volumes/move-record.ts';
 import { isOpen } from '#plan/volumes/rebalance-step.ts';
 import { whyNotCancelled } from './access.ts';
 
@@ -81,6 +83,8 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
       next: 'Wait for its end. The previous data is kept',
     });
 
+  if (holdsMixedData(tables, move)) return acceptMixedData(context, tables, move);
+
   return changeRecord(context, 'move', [move.service, move.move_id], (record) => {
     // A move that only copies a volume ends without a switch, and is then left unchanged.
     if (record.switched_at === undefined) return record.phase === 'done' ? record : { ...record, desired: 'cancelled' };
@@ -89,6 +93,14 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
       next: advise`To move it back: ${commandFor('moveVolume', { name: slotName(record), to: record.from ?? 'NODE' })}`,
     });
   });
+}
+
+/** Lets a stack start although its restore has replaced only a part of its data. */
+async function acceptMixedData(context: OpContext, tables: ClusterTables, move: Move): Promise<Cancellation> {
+  const holding = movesWith(tables, move).filter((other) => holdsMixedData(tables, other));
+  for (const { move_id: id, service } of holding)
+    await changeRecord(context, 'move', [service, id], (record) => ({ ...withoutHold(record), desired: 'cancelled' }));
+  return { changed: true };
 }
 
 async function cancelRebalance(context: OpContext, { name }: ActivityId): Promise<Cancellation> {

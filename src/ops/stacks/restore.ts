@@ -35,7 +35,7 @@ import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot
 import { requestStackRestore, unrestoredData } from '#plan/moves/restore-stack.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { servicesIn } from '#plan/stacks/deployment-records.ts';
-import { hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
+import { hasEnded, movesOf, movesWith, slotName } from '#plan/volumes/move-record.ts';
 import { moveRows } from '#ops/moves/moves.ts';
 
 /** The input of `restoreStack`. */
@@ -100,9 +100,7 @@ async function startOrContinue(
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
   const open = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
-  const underWay = open.filter(
-    ({ restore, service }) => restore?.together && tables.services.get(service)?.record.stack === stack,
-  );
+  const underWay = open.filter(({ restore }) => restore?.stack === stack);
   const { held_deployment: heldDeployment, run } = underWay[0]?.restore ?? {};
 
   const isNewest = (input.backup ?? input.at) === undefined;
@@ -111,7 +109,10 @@ async function startOrContinue(
 
   if (underWay.length > 0) {
     const isSame = run === runOfSource(source) && (deployment === undefined || heldDeployment !== undefined);
-    if (!isSame)
+    const hasFailed = underWay.some((move) =>
+      movesWith(tables, move).some((other) => hasEnded(other) && other.phase !== 'done'),
+    );
+    if (!isSame || hasFailed)
       throw refusal(
         stack,
         'another restore of it is under way',

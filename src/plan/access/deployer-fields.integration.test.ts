@@ -86,7 +86,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       rotation.databases.name rotation.databases.stack rotation.databases.adding rotation.databases.switching rotation.databases.removing
       rotation.done rotation.written_to rotation.written_at`,
     executes: `restore.at restore.move_id restore.from restore.database restore.snapshot restore.from_database
-      restore.is_trusted restore.restored_at upgrade.has_grants`,
+      restore.is_trusted restore.may_be_replaced restore.restored_at upgrade.has_grants`,
   },
   stack: {
     // Only through a deployment, which checks the grant of each service. The record refuses the commands of `backup`.

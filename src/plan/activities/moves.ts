@@ -7,8 +7,10 @@ import { adviceOn } from '#model/explain/advice.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import {
   activeMoveOf,
+  explainMixedData,
   explainMove,
   hasEnded,
+  holdsMixedData,
   isBeforeSwitch,
   type MoveView,
   slotName,
@@ -29,7 +31,9 @@ export function moveActivity(tables: ClusterTables, move: Move): Activity {
     service: move.service,
     since: move.ended_at ?? move.created_at,
     ...(!hasEnded(move) && { step: move.phase ?? 'pending' }),
-    is_cancellable: move.desired !== 'cancelled' && (isBeforeSwitch(move) || move.phase === 'failed'),
+    is_cancellable:
+      holdsMixedData(tables, move) ||
+      (move.desired !== 'cancelled' && (isBeforeSwitch(move) || move.phase === 'failed')),
     ...moveStatus(tables, move),
   };
 }
@@ -43,7 +47,8 @@ function describeMove(move: Move): string {
 
 /** Returns the status of a move as an activity. A restore that lacks data counts as failed. */
 function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
-  const { details, message: general, reason } = explainMove(tables, move);
+  const explained = holdsMixedData(tables, move) ? explainMixedData(move) : explainMove(tables, move);
+  const { details, message: general, reason } = explained;
   const message = describeDatabases(move) ?? general;
   if (!hasEnded(move)) {
     const state = openState({ hasBegun: move.phase !== undefined, isCancelled: move.desired === 'cancelled' });

@@ -25,6 +25,9 @@ export const initDirectory = '/docker-entrypoint-initdb.d';
 /** The exit code of a script that has done only a part of its work. Its last line of errors says what is missing. */
 export const partialCode = 75;
 
+/** The exit code of a script that could not load a dump, and so has not replaced the database in use. */
+export const unloadedCode = 76;
+
 /** All that `kindOfDirectory` and `isInUse` need to know of a directory. */
 export const serverFiles = ['PG_VERSION', 'global', 'postmaster.pid', 'mysql', 'ibdata1', 'aria_log_control', 'ibtmp1'];
 
@@ -170,7 +173,7 @@ export function replacementOf(
   const input = { ...inputOf(kind, run, dumpMount.directory, { trusted }), database, entry, kept, original };
   return {
     extract: extract === undefined ? undefined : { script: withVariables(extract, { ...input, starts_server: true }) },
-    replace: { script: withVariables(replace, input) },
+    replace: { script: withVariables(replace, { ...input, unloaded_code: unloadedCode }) },
   };
 }
 

@@ -44,10 +44,12 @@ function nextStep(
   const { nonce, nowMs, tables } = context.snapshot;
   const { at, name, request_id: id, server: serverName, snapshot } = database;
   const server = tables.services.get(serverName)?.record;
-  const stack = tables.services.get(move.service)?.record.stack;
+  const stack = move.restore?.stack;
   const change = tables.databaseChanges.get(serverName);
-  const failure = (problem: string) => ({ database: { ...database, problem: problem.slice(0, 1000) } });
-  if (!server || stack === undefined) return failure(`${serverName} or ${move.service} is deleted or invalid`);
+  const failure = (problem: string, failed = database) => ({
+    database: { ...failed, problem: problem.slice(0, 1000) },
+  });
+  if (!server || stack === undefined) return failure(`${serverName} is deleted or invalid`);
   const sqlName = sqlNameOf({ stack, name });
 
   if (id !== undefined) {
@@ -56,9 +58,10 @@ function nextStep(
       return failure(
         `the result for ${name} is unknown. It was replaced only if ${serverName} has the database ${keptAs}`,
       );
-    const { outcome, problem = 'no reason is recorded' } = change.record;
+    const { outcome, problem = 'no reason is recorded', restore } = change.record;
     if (outcome === undefined) return undefined;
-    return outcome === 'done' ? { database: { ...database, kept_as: keptAs } } : failure(problem);
+    if (outcome === 'done') return { database: { ...database, kept_as: keptAs } };
+    return failure(problem, restore?.may_be_replaced ? database : { ...database, is_unchanged: true });
   }
 
   const isServerBusy = change !== undefined && change.record.outcome === undefined;

@@ -208,11 +208,14 @@ function followOrder(context: PlanContext, restoring: Restoring, database: strin
     if (status?.state === 'done' && backup?.record.missing && restore.from === undefined)
       writes.push(replace(backup, afterRestoreOf(backup.record, database, restore.at)));
     if (status?.state === 'done') return { ...ending(change), writes };
-    if (status?.state === 'failed')
+    if (status?.state === 'failed') {
+      const { may_be_replaced: _mayBe, ...unchanged } = restore;
+      const ended = status.may_be_replaced ? change : { ...change, restore: unchanged };
       return {
-        ...failure(restoring, problem ?? ''),
+        ...failure({ ...restoring, change: ended }, problem ?? ''),
         writes: [...writes, ...failedRestoreWrites(context.snapshot, order.record)],
       };
+    }
     const work = restore.snapshot === undefined ? 'replaying the WAL and loading' : 'loading';
     if (!change.cancelled && !['lost', 'failed'].includes(context.nodes.get(node).health))
       return waiting(change, problem ?? `${work} ${database} on ${node}`);
@@ -243,7 +246,12 @@ function followOrder(context: PlanContext, restoring: Restoring, database: strin
     ...(restore.is_trusted && { trusted_databases: [database] }),
   });
   if ('problem' in record) return failure(restoring, record.problem);
-  return { change, writes: [{ key: context.key('volume-order', record.node_id, id), record, expect: 0 }] };
+
+  const ordered = restore.snapshot === undefined ? restore : { ...restore, may_be_replaced: true };
+  return {
+    change: { ...change, restore: ordered },
+    writes: [{ key: context.key('volume-order', record.node_id, id), record, expect: 0 }],
+  };
 }
 
 /** Returns the order that replaces a database by its state at a time in the server's archive, or what prevents it. */

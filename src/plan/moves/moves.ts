@@ -11,12 +11,22 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';
 import { advanceMove, type Step } from './advance.ts';
 import { drainData } from './drains.ts';
-import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf, usesOldCopy } from '#plan/volumes/move-record.ts';
+import {
+  explainMove,
+  hasEnded,
+  holdsMixedData,
+  isBeforeSwitch,
+  movesOf,
+  movesWith,
+  ownerOf,
+  usesOldCopy,
+  withoutHold,
+} from '#plan/volumes/move-record.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { outdatesBackups, recoverData } from './recover.ts';
 import { advanceRestore } from './restore.ts';
 import { advanceClone, advanceRevert } from './revert.ts';
-import { movesWith } from './together.ts';
+import { isCompletedLater } from './together.ts';
 import { trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 const keptMs = 86_400_000;
@@ -84,12 +94,20 @@ function closeOrder(context: PlanContext, entry: Entry<VolumeOrder>): void {
 /**
  * Cleans up after a move that has ended. With `delete_after_s`, it orders the source to delete its outdated copy after
  * that time, but only if the current copy is safe: its node is alive, the move's orders are closed, and no instance
- * misses a volume. It deletes the move's record a day after its end, unless a drain or a recovery still needs it.
+ * misses a volume. It deletes the move's record a day after its end, unless a drain, a recovery or the hold
+ * on mixed data still needs it.
  */
 function cleanUp(context: PlanContext, entry: Entry<Move>): void {
   const { nowMs, tables } = context.snapshot;
   const { key, record: move } = entry;
   const { from, move_id: id, options: { delete_after_s: afterS } = {}, service, slot, volumes = [] } = move;
+  const joined = [move, ...movesWith(tables, move)];
+  if (holdsMixedData(tables, move) && isCompletedLater(tables, move))
+    return planAction(context, 'move_advance', key, 'a later restore has replaced the mixed data', [
+      replace(entry, withoutHold(move)),
+    ]);
+  if (joined.some((other) => holdsMixedData(tables, other))) return;
+
   const trustedMs = trustedNowMs(context.snapshot);
   const endedMs = parseTimestamp(move.ended_at ?? '') ?? 0;
   if (move.phase === 'done' && from !== undefined && afterS !== undefined && move.expired_at === undefined) {
@@ -119,7 +137,6 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
 
   // The record of an unsuccessful move keeps a drain or a recovery from repeating it.
   const source = context.nodes.get(from ?? '');
-  const joined = [move, ...movesWith(tables, move)];
   const stopsRecovery =
     joined.some(({ desired }) => desired === 'cancelled') &&
     joined.some((other) => context.nodes.get(other.from ?? '').state === 'failed');

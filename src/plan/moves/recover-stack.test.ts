@@ -274,3 +274,15 @@ test('doctor advises the command for recover only if a service lacks it', () => 
   assert.match(adviceFor({}), /outage of the store.* backup schedule shop --recover$/);
   assert.match(adviceFor({ ...recovering, backup: { schedule: '3600' } }), /see docs/);
 });
+
+test('if a node is deleted before it has its part in place, the stack does not start on the other part', () => {
+  const cluster = shop({ filesOn: 'n1' });
+  cluster.ends = ({ app, step }) => (app?.service === 'shop-db' && step === 'commit' ? undefined : 'done');
+  lose(cluster);
+  const { to } = moves(cluster).find(({ service }) => service === 'shop-db') ?? assert.fail();
+  assert.notEqual(to, 'n1');
+  cluster.die(to);
+  cluster.delete(cluster.key('node', to));
+  cluster.wait(300);
+  assert.deepEqual(runningOn(cluster), []);
+});

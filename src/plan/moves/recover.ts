@@ -20,7 +20,7 @@ import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Group, groupsOn, type Obstacle } from './group.ts';
-import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
+import { concerns, hasEnded, movesOf, movesWith, slotName } from '#plan/volumes/move-record.ts';
 import { backupToRecover, describeMismatch } from './recover-stack.ts';
 import {
   backupOf,
@@ -32,7 +32,6 @@ import {
 } from './restore-request.ts';
 import { requestStackRestore } from './restore-stack.ts';
 import { reserve } from './target.ts';
-import { movesWith } from './together.ts';
 
 /** A machine that reboots, or a link that is busy, misses single attempts. */
 const minSilenceMs = 10_000;

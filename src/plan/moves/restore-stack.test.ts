@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Deployment, Move, Service } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
+import { moveActivity } from '#plan/activities/moves.ts';
 import { serverNamed, shopService, StackCluster } from '#plan/backups/testing/stack-cluster.ts';
 import { databaseJobOf } from '#plan/databases/records.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -33,6 +34,12 @@ class Cluster extends StackCluster {
       .sort();
   }
 
+  /** Returns the advice of the move that has failed. */
+  advice(): string {
+    const failed = movesOf(this.tables).find(({ record }) => record.phase === 'failed') ?? assert.fail();
+    return moveActivity(this.tables, failed.record).advice ?? '';
+  }
+
   deploy(number: number): void {
     const deployment: Deployment = {
       stack: 'shop',
@@ -50,9 +57,9 @@ class Cluster extends StackCluster {
     this.settle();
   }
 
-  endDatabaseChange(outcome: 'done' | 'failed'): void {
+  endDatabaseChange(): void {
     const change = this.tables.databaseChanges.get('main')?.record ?? assert.fail('no database is being replaced');
-    this.put('database-change', { ...change, outcome, ...(outcome === 'failed' && { problem: 'no room' }) }, 'main');
+    this.put('database-change', { ...change, outcome: 'done' }, 'main');
     this.settle();
   }
 }
@@ -126,11 +133,12 @@ test('with its deployment, the restored stack stays stopped until another deploy
 });
 
 /** Returns a cluster in which `shop-web` and another stack have a database on the server `main`. */
-function withSharedServer(web: Service): Cluster {
+function withSharedServer(web: Service, names = ['web']): Cluster {
+  const databases = names.map((name) => ({ server: 'main', name, env: name.toUpperCase() }));
   const server = serverNamed('main');
-  const cluster = new Cluster([server.service, { ...web, databases: [{ server: 'main', env: 'URL' }] }]);
+  const cluster = new Cluster([server.service, { ...web, databases }]);
   for (const stack of ['shop', 'blog'])
-    cluster.put('service', databaseJobOf(server, { server: 'main', stack, name: 'web' }));
+    for (const name of names) cluster.put('service', databaseJobOf(server, { server: 'main', stack, name }));
   cluster.backUp();
   cluster.ends = ({ task }) => (task === 'replace' ? undefined : 'done');
   return cluster;
@@ -144,7 +152,7 @@ test('a database on a shared server is replaced while its stack is stopped, even
     assert.deepEqual([new Set(cluster.phases()), cluster.running()], [new Set(['stopping']), ['main']]);
     assert.equal(cluster.tables.databaseChanges.get('main')?.record.restore?.database, 'app_shop_web');
 
-    cluster.endDatabaseChange('done');
+    cluster.endDatabaseChange();
     cluster.wait(60);
     assert.deepEqual([new Set(cluster.phases()), cluster.running()], [new Set(['done']), ['main', 'shop-web']]);
   }
@@ -153,8 +161,8 @@ test('a database on a shared server is replaced while its stack is stopped, even
 test('if a database does not load, no volume is replaced', () => {
   const cluster = withSharedServer(shopService('web'));
   cluster.restore();
+  cluster.ends = ({ task }) => (task === 'replace' ? 'failed' : 'done');
   cluster.wait(60);
-  cluster.endDatabaseChange('failed');
   cluster.wait(60);
   assert.deepEqual(
     [cluster.phases(), cluster.running()],
@@ -163,6 +171,91 @@ test('if a database does not load, no volume is replaced', () => {
       ['main', 'shop-web'],
     ],
   );
+});
+
+/** Returns a cluster whose restore has replaced its first database, and has failed at the second. */
+function withMixedDatabases(): Cluster {
+  const cluster = withSharedServer(shopService('web'), ['first', 'second']);
+  cluster.ends = ({ database }) => (database?.name === 'app_shop_second' ? 'failed' : 'done');
+  cluster.restore();
+  cluster.wait(60);
+  assert.deepEqual(cluster.phases(), ['cancelled', 'failed']);
+  return cluster;
+}
+
+test('if the second database fails, the stack stays stopped until the restore that the advice names has succeeded', () => {
+  const cluster = withMixedDatabases();
+  const backup = cluster.newest();
+  assert.deepEqual(cluster.running(), ['main']);
+  assert.match(cluster.advice(), new RegExp(`backup restore shop ${backup.record.backup_id}\\b`));
+  assert.equal(cluster.status('shop-web')?.blocked[0]?.reason, 'restore_mixed');
+
+  cluster.ends = ({ task }) => (task === 'restore' ? 'failed' : 'done');
+  cluster.restore(backup);
+  cluster.wait(3 * 86_400);
+  assert.deepEqual(cluster.running(), ['main']);
+
+  cluster.ends = () => 'done';
+  cluster.restore(backup);
+  cluster.wait(60);
+  assert.deepEqual(cluster.running(), ['main', 'shop-web']);
+  cluster.wait(3 * 86_400);
+  assert.deepEqual(cluster.phases(), []);
+});
+
+test('mixed data is not backed up as a whole', () => {
+  const cluster = withMixedDatabases();
+  cluster.backUp();
+  assert.match(cluster.newest().record.problem ?? '', /replaced only a part of its data/);
+});
+
+test('the stack stays stopped if its only database may be replaced, although that has failed', () => {
+  const interruptions = [
+    (cluster: Cluster) => {
+      cluster.reports = () => ({ may_be_replaced: true });
+      cluster.ends = ({ task }) => (task === 'replace' ? 'failed' : 'done');
+    },
+    (cluster: Cluster) => {
+      const change = cluster.tables.databaseChanges.get('main')?.record ?? assert.fail();
+      cluster.put('database-change', { ...change, cancelled: true }, 'main');
+    },
+  ];
+  for (const interrupt of interruptions) {
+    const cluster = withSharedServer(shopService('web'));
+    cluster.restore();
+    cluster.wait(60);
+    interrupt(cluster);
+    cluster.wait(60);
+    assert.deepEqual([cluster.phases().at(-1), cluster.running()], ['failed', ['main']]);
+  }
+});
+
+test('if a move fails while another one switches, the stack stays stopped, and the restore can be repeated', () => {
+  const cluster = new Cluster(services);
+  cluster.deploy(1);
+  cluster.backUp();
+  const backup = cluster.newest();
+  cluster.deploy(2);
+
+  // The order of one move is gone in the plan in which both would switch.
+  const runAgents = cluster.runAgents.bind(cluster);
+  cluster.runAgents = () => {
+    runAgents();
+    const order = cluster.orders().find(({ app, task }) => task === 'restore' && app?.service === 'shop-web');
+    if (order && cluster.phases().join() === 'stopping,stopping' && cluster.running().join() === 'other')
+      cluster.delete(cluster.key('volume-order', order.node_id, order.order_id));
+  };
+  cluster.restore(backup, true);
+  cluster.wait(60);
+  assert.deepEqual([cluster.phases(), cluster.running()], [['done', 'failed'], ['other']]);
+  assert.match(cluster.advice(), /backup restore shop \w+ --with-deployment/);
+
+  cluster.runAgents = runAgents;
+  cluster.restore(backup, true);
+  cluster.wait(60);
+  cluster.deploy(3);
+  cluster.wait(60);
+  assert.deepEqual(cluster.running(), all);
 });
 
 test("the stack's own server is not replaced if another stack has a database on it", () => {

@@ -66,7 +66,7 @@ export function requestStackRestore(
   if (moves.length === 0)
     return { problem: 'no service of the backup still exists', advice: 'deploy the stack with these services first' };
 
-  const shared: Partial<Restore> = { together: sha256Hex(`${nonce} ${stack} ${nowMs}`).slice(0, 12) };
+  const shared: Partial<Restore> = { stack, together: sha256Hex(`${nonce} ${stack} ${nowMs}`).slice(0, 12) };
   if (id !== undefined) shared.run = runOf({ stack, backup_id: id });
   const { deployment } = runningDeploymentOf(tables, stack);
   if (withDeployment && deployment !== undefined) shared.held_deployment = deployment;

@@ -35,7 +35,16 @@ import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.t
 import { acceptingRestoredDatabases } from '#plan/volumes/database-ids.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group, Obstacle } from './group.ts';
-import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
+import {
+  concerns,
+  holdsMixedData,
+  movesWith,
+  orderIdOf,
+  ordersOf,
+  ownerOf,
+  orderProblemOf,
+  slotName,
+} from '#plan/volumes/move-record.ts';
 import { haveFences } from '#plan/nodes/disconnect.ts';
 import { machineStateOf, whyMayRun, whyNotNow, whyNotStopped } from './recover.ts';
 import {
@@ -52,7 +61,6 @@ import {
   isPastReturn,
   mayStartTogether,
   maySwitchTogether,
-  movesWith,
   runningInStack,
   whyAbandoned,
   whyDatabasesFailed,
@@ -665,6 +673,11 @@ function releaseHold(step: Step, { holds: _holds, ...restore }: Restore, isCommi
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
   if (!isCommitted) return context.nodes.get(move.to).entry ? move : abandon(step);
+
+  // The move that has failed holds the stack, and this one must not block the next restore.
+  if (movesWith(tables, move).some((other) => holdsMixedData(tables, other)))
+    return write(step, { ...move, phase: 'done', ended_at: timestamp(nowMs), restore });
+
   const service = tables.services.get(move.service)?.record;
   const awaitsRevision =
     restore.held_revision !== undefined && service && requestedIn(tables, service) === restore.held_revision;

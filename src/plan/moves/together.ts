@@ -1,19 +1,14 @@
 // Keeps the moves of one stack's restore in step (ADR 67). Pure.
 // Guarantees: no move stops anything until all have copied, or switches until the whole stack has stopped and its
-// databases are replaced. Until data is replaced, one failure ends all. The stack starts only with all its data.
+// databases are replaced. Until data is replaced, one failure ends all. The stack starts only with all its data,
+// or else after a later restore or an operator's decision.
 import type { Move } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { runningDeploymentOf } from '#plan/backups/stack-runs.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { runningUsers, servicesHeldWith } from '#plan/volumes/holds.ts';
-import { hasEnded, isBeforeSwitch, movesOf, ordersOf, slotName } from '#plan/volumes/move-record.ts';
-
-/** Returns all moves of the restore of a stack, including this one; none for any other move. */
-export function movesWith(tables: ClusterTables, { restore }: Move): Move[] {
-  if (restore?.together === undefined) return [];
-  return movesOf(tables).flatMap(({ record }) => (record.restore?.together === restore.together ? record : []));
-}
+import { hasEnded, isBeforeSwitch, movesOf, movesWith, ordersOf, slotName } from '#plan/volumes/move-record.ts';
 
 const databasesOf = (moves: readonly Move[]) => moves.flatMap(({ restore }) => restore?.databases ?? []);
 
@@ -99,9 +94,23 @@ export function maySwitchTogether(context: PlanContext, move: Move): boolean {
 /** Checks whether a restored stack may start: all its data is in place, and `held_deployment` is replaced. */
 export function mayStartTogether(tables: ClusterTables, move: Move): boolean {
   const held = move.restore?.held_deployment;
-  const stack = tables.services.get(move.service)?.record.stack;
+  const stack = move.restore?.stack;
   if (held !== undefined && stack !== undefined && runningDeploymentOf(tables, stack).deployment === held) return false;
   return movesWith(tables, move).every(
     (other) => hasEnded(other) || (other.phase === 'starting' && areOrdersDone(tables, other)),
+  );
+}
+
+/**
+ * Checks whether a later restore of its stack has put all data in place that this move has left mixed. A recovery
+ * restores no databases on servers, so it completes only another recovery.
+ */
+export function isCompletedLater(tables: ClusterTables, move: Move): boolean {
+  const all = movesOf(tables).map(({ record }) => record);
+  const later = all.slice(all.indexOf(move)).filter(({ restore }) => restore?.stack === move.restore?.stack);
+  const hasSwitched = ({ phase }: Move): boolean => phase === 'starting' || phase === 'done';
+  return later.some(
+    (other) =>
+      (other.trigger === 'operator' || move.trigger === 'recover') && movesWith(tables, other).every(hasSwitched),
   );
 }

@@ -8,6 +8,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { marker } from '#model/databases/marker.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { explainMixedData, holdsMixedData } from './move-record.ts';
 import type { Subject } from './shared.ts';
 import { isReplicated } from './replicated.ts';
 
@@ -193,16 +194,17 @@ function holdOfRestore(tables: ClusterTables, move: Move, { as, holds }: Restore
  * Returns the services and jobs that stop for a move of a stack's restore; none for any other move. A server of
  * `db create` stops only if its own data is replaced.
  */
-export function servicesHeldWith({ services }: ClusterTables, { restore, service }: Move): string[] {
-  const stack = restore?.together === undefined ? undefined : services.get(service)?.record.stack;
+export function servicesHeldWith({ services }: ClusterTables, { restore }: Move): string[] {
+  const stack = restore?.stack;
   if (stack === undefined) return [];
   const own = [...services.values()].filter(({ record }) => record.stack === stack && !record.metadata?.[marker]);
   return own.map(({ record }) => record.name).sort();
 }
 
 function holdsOfStackRestore(tables: ClusterTables, move: Move): Hold[] {
-  if (!move.restore?.holds || move.phase === 'failed' || move.phase === 'cancelled') return [];
-  const reason = reasonOfRestore(tables, move);
+  const isMixed = holdsMixedData(tables, move);
+  if (!isMixed && (!move.restore?.holds || move.phase === 'failed' || move.phase === 'cancelled')) return [];
+  const reason = isMixed ? explainMixedData(move) : reasonOfRestore(tables, move);
   return servicesHeldWith(tables, move).map((service) => ({
     service,
     slots: [],

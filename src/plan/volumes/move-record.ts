@@ -45,6 +45,45 @@ export function movesOf({ moves }: Pick<ClusterTables, 'moves'>): Entry<Move>[] 
   return [...moves.values()].sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
 }
 
+/** Returns all moves of the restore of a stack, including this one; none for any other move. */
+export function movesWith(tables: Pick<ClusterTables, 'moves'>, { restore }: Move): Move[] {
+  if (restore?.together === undefined) return [];
+  return movesOf(tables).flatMap(({ record }) => (record.restore?.together === restore.together ? record : []));
+}
+
+/**
+ * Checks whether a move has ended without its data, while the restore of its stack has or may have replaced other data.
+ * It then keeps the stack stopped, until it loses `holds`.
+ */
+export function holdsMixedData(tables: Pick<ClusterTables, 'moves'>, move: Move): boolean {
+  if (!move.restore?.holds || !hasEnded(move) || move.phase === 'done') return false;
+
+  const moves = movesWith(tables, move);
+  const databases = moves.flatMap(({ restore }) => restore?.databases ?? []);
+  return (
+    moves.some(({ switched_at: at }) => at !== undefined) ||
+    databases.some(({ is_unchanged: isUnchanged, request_id: id }) => id !== undefined && !isUnchanged)
+  );
+}
+
+/** Returns the record of a restore that no longer keeps anything stopped. */
+export function withoutHold(move: Move): Move {
+  const { holds: _holds, ...restore } = move.restore ?? { parts: [] };
+  return { ...move, restore };
+}
+
+/** Explains why a move keeps its stack stopped on mixed data. */
+export function explainMixedData({ move_id: id, problem, restore, service }: Move): Explained {
+  const { held_deployment: heldDeployment, run, stack = '' } = restore ?? {};
+  return explain('restore_mixed', {
+    stack,
+    move: `${service}/${id}`,
+    backup: run?.split('/')[1],
+    held_deployment: heldDeployment,
+    problem,
+  });
+}
+
 /** Returns the move of a slot that is in progress, if any. */
 export function activeMoveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId): Move | undefined {
   return movesOf(tables).find(({ record }) => !hasEnded(record) && concerns(record, slot))?.record;

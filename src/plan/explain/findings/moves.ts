@@ -1,5 +1,5 @@
 // Findings of moves of data: those that have failed.
-import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';
+import { explainMixedData, explainMove, failedMoves, holdsMixedData } from '#plan/volumes/move-record.ts';
 import { type IndexedFacts } from './facts.ts';
 import { type ClusterFinding, findingOf, serviceSubject } from './finding.ts';
 import { oldestFirst } from '#plan/core/entries.ts';
@@ -8,6 +8,7 @@ export function moveFindings({ tables }: IndexedFacts): ClusterFinding[] {
   return failedMoves(oldestFirst(tables.moves.values())).map((move) => {
     const { ended_at: since, from, service, slot, slots = [], to } = move;
     const affects = [`node/${from}`, `node/${to}`, ...slots.map((moved) => serviceSubject(moved.service))];
-    return findingOf(serviceSubject(service, slot), explainMove(tables, move), { service, slot, since, affects });
+    const reason = holdsMixedData(tables, move) ? explainMixedData(move) : explainMove(tables, move);
+    return findingOf(serviceSubject(service, slot), reason, { service, slot, since, affects });
   });
 }

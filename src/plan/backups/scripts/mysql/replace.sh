@@ -8,6 +8,8 @@
 
 # Input: the name of the database in the dump, the number of its files there, its new name, and that for the present data.
 : "${original:?}" "${entry:?}" "${database:?}" "${kept:?}"
+# Input: the exit code if the tables do not load.
+: "${unloaded_code:?}"
 
 work=$(mktemp -d)
 cd "$work"
@@ -45,7 +47,8 @@ load_tables() {
   { sed -e "/^CREATE DATABASE /s/$from/$staging/" -e "s/^USE $from;\$/USE $staging;/" \
     -e "/^  $quote/s/val($from\\./val($to./g" \
     -e "s/^CREATE SEQUENCE \\($quote.*$quote\\) start with .*/CREATE SEQUENCE IF NOT EXISTS $to.\\1; &/" \
-    "$dump/$entry.tables.sql" || echo 'the dump is unreadable;'; } | sql --local-infile=0 --skip-print-query-on-error
+    "$dump/$entry.tables.sql" || echo 'the dump is unreadable;'; } | sql --local-infile=0 --skip-print-query-on-error ||
+    exit "$unloaded_code"
   sql --database=$staging -e 'CREATE TABLE photoncloud_restored (unused int)'
 }
 

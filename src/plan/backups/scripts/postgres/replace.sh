@@ -6,6 +6,8 @@
 
 # Input: the name of the database, and the name under which its present data stays.
 : "${database:?}" "${kept:?}"
+# Input: the exit code if the dump does not load.
+: "${unloaded_code:?}"
 
 oid_of() { sql -c "SELECT oid FROM pg_database WHERE datname = '$1'"; }
 is_done=$(oid_of "$kept")
@@ -21,7 +23,7 @@ has_clients=1
 [ -z "$failures" ] || {
   # Only a restore from the archive, which has no `$original`, has the option --trust.
   echo "the dump of $database did not load: $(grep -im 1 error: errors || head -n 1 errors)$([ "${original:-}" ] || advice)" >&2
-  exit 1
+  exit "$unloaded_code"
 }
 
 previous=$(oid_of "$database")

@@ -176,7 +176,7 @@ for (const image of ['postgres', 'mariadb'] as const)
       const { code, stderr } = await server.replace(broken, 'app_shop_db', 'app_shop_db', 'before_broken');
       assert.equal(code, unloadedCode);
       assert.match(stderr, image === 'mariadb' ? /DELETE command denied/ : /valid archive/);
-      assert.doesNotMatch(stderr, /--trust/);
+      assert.equal(/--trust/.test(stderr), image === 'postgres');
       assert.equal(await server.query('app_shop_db', items), '1TEA\n2MILK');
     });
 

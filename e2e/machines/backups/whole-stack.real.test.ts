@@ -128,6 +128,85 @@ test('a stack whose only data is an attached database gets a scheduled backup', 
   await waitFor('its backup', async () => / complete +1\/1 .* schedule/.test(await on.ctl('backup', 'list', 'notes')));
 });
 
+test('a stack stays stopped if its second database does not load, and --trust finishes its restore and clones it', async (t) => {
+  const services = {
+    app: {
+      image: postgres(15),
+      init: true,
+      entrypoint: ['sleep', '3600'],
+      'x-photoncloud': { databases: ['a', 'b'].map((name) => ({ server: 'main', name, env: name.toUpperCase() })) },
+    },
+    db: {
+      image: postgres(15),
+      environment: { POSTGRES_PASSWORD: 'sesame' },
+      volumes: ['data:/var/lib/postgresql/data'],
+      healthcheck: { test: 'pg_isready -h 127.0.0.1', interval: '2s', start_period: '120s' },
+    },
+  };
+  await cluster.first.write('/srv/pair/compose.yaml', JSON.stringify({ services, volumes: { data: {} } }));
+  await on.ctl('stack', 'deploy', 'pair', '-f', '/srv/pair/compose.yaml', wait);
+
+  // The owner of this table may not call its check.
+  const tableOf = (owner: string): string => `CREATE FUNCTION ok() RETURNS bool SECURITY DEFINER RETURN true;
+    REVOKE ALL ON FUNCTION ok FROM PUBLIC; CREATE TABLE rows (n int CHECK (ok())); INSERT INTO rows VALUES (1);
+    ALTER TABLE rows OWNER TO ${owner}`;
+  const inSecond = (sql: string) => on.ctl('db', 'shell', 'main', '--', '-d', 'app_pair_b', '-Atc', sql);
+  const inOwn = (sql: string, stack = 'pair') => on.inApp(`${stack}-db`, psql(sql, ownUrl));
+  const inEach = async (sql: string, stack = 'pair'): Promise<string[]> => [
+    await on.inApp(`${stack}-app`, psql(sql, '$A')),
+    await on.inApp(`${stack}-app`, psql(sql, '$B')),
+    await inOwn(sql, stack),
+  ];
+  await on.inApp('pair-app', psql('CREATE TABLE rows AS SELECT 1 AS n', '$A'));
+  await inSecond(tableOf('app_pair_b'));
+  await inOwn(`CREATE ROLE app; ${tableOf('app')}`);
+  const [, backup = ''] = /saved (\w{8})/.exec(await on.ctl('backup', 'run', 'pair')) ?? assert.fail();
+  await inEach('DELETE FROM rows');
+
+  const restore = ['backup', 'restore', 'pair', backup, '--yes', '--trust', 'postgres'];
+  const failed = await cluster.admin.ctl(restore);
+  t.diagnostic(failed.stdout + failed.stderr);
+  assert.equal(failed.code, 1);
+  assert.match(failed.stdout + failed.stderr, /pair stays stopped.*permission denied.*--trust DATABASE/s);
+  await waitFor('the problem', async () => /restore_mixed/.test((await cluster.admin.ctl(['problems'])).stdout));
+  assert.equal((await cluster.first.must('docker ps --quiet --filter label=photoncloud.service=pair-app')).trim(), '');
+
+  await on.ctl(...restore, '--trust', 'app_pair_b');
+  assert.deepEqual(await inEach('TABLE rows'), ['1', '1', '1']);
+
+  await on.ctl(
+    'stack',
+    'clone',
+    'pair',
+    'copy',
+    '--backup',
+    backup,
+    '--trust',
+    'postgres',
+    '--trust',
+    'app_pair_b',
+    wait,
+  );
+  assert.deepEqual(await inEach('TABLE rows', 'copy'), ['1', '1', '1']);
+  await on.ctl('stack', 'delete', 'copy', '--yes', wait);
+
+  // If the first database does not load, nothing has changed, and the stack starts again.
+  const first = tableOf('app_pair_a').replaceAll('rows', 'more');
+  await on.ctl('db', 'shell', 'main', '--', '-d', 'app_pair_a', '-Atc', first);
+  await on.ctl('backup', 'run', 'pair');
+  const refused = await cluster.admin.ctl(['backup', 'restore', 'pair', '--yes', '--trust', 'postgres']);
+  assert.match(refused.stdout + refused.stderr, /app_pair_a did not load/);
+  await waitFor('the stack to run', async () => {
+    const tries = [on.tryIn('pair-app', 'true'), on.tryIn('pair-db', psql('SELECT 1', ownUrl))];
+    return (await Promise.all(tries)).every(({ code }) => code === 0);
+  });
+
+  // The recovery of the next test trusts no database.
+  await on.ctl('db', 'shell', 'main', '--', '-d', 'app_pair_a', '-Atc', 'DROP TABLE more');
+  await Promise.all([inSecond('DROP TABLE rows'), inOwn('DROP TABLE rows')]);
+  await on.ctl('backup', 'run', 'pair');
+});
+
 test('after a total loss during a run, a directory gives the stack the run before, which the store does not know', async (t) => {
   const { first } = cluster;
   const spare = cluster.machine(2);

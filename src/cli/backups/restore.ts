@@ -42,10 +42,10 @@ export function addRestoreCommand(group: Command): void {
         { as, at, detach, machineIsOff, skipDamaged, target, to, toRevision, trust, withDeployment, yes, ...flags },
       ) => {
         const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
-        const needsService = detach || [as, skipDamaged, target, to, toRevision, trust?.[0]].some(Boolean);
+        const needsService = detach || [as, skipDamaged, target, to, toRevision].some(Boolean);
         const stack = await stackToRestore(context, slots, snapshot, needsService);
         if (stack !== undefined) {
-          const choice = { stack, backup: snapshot, at: time, withDeployment, isMachineOff: machineIsOff };
+          const choice = { stack, backup: snapshot, at: time, withDeployment, trust, isMachineOff: machineIsOff };
           return restoreWhole(context, choice, yes, flags);
         }
         if (withDeployment) throw needsStack('--with-deployment', slots);

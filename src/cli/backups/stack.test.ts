@@ -133,6 +133,27 @@ test('an operator who cancels a restore that has failed halfway releases the sta
   assert.deepEqual([(await failed())?.desired, (await failed())?.restore?.holds], ['cancelled', undefined]);
 });
 
+test('--trust restores the stack, warns first, and continues no restore with other rights', async (t) => {
+  const { context } = await start(t);
+  await expect(
+    run(context, ['backup', 'restore', 'shop', '--trust', 'app']),
+    2,
+    /stops the stack shop.*app can become/s,
+  );
+
+  const interrupt = new AbortController();
+  const input = { stack: 'shop', confirm: true };
+  const ended = collect(restoreStack({ ...context, signal: interrupt.signal }, { ...input, trust: ['app'] }));
+  await context.clock.until(async () => (await readRecords(context, 'move')).length === 2, 60_000, 'the moves');
+  interrupt.abort();
+  await settle(context, ended);
+  assert.deepEqual(
+    (await readRecords(context, 'move')).map(({ restore }) => restore?.trusted_databases),
+    [['app'], ['app']],
+  );
+  await assert.rejects(collect(restoreStack(context, input)), /another restore of it is under way/);
+});
+
 test('no data is replaced if the rollback lacks its grant', async (t) => {
   const { context, record } = await start(t, { privileged: true });
   const restoring = collect(restoreStack(context, { stack: 'shop', withDeployment: true, confirm: true }));

@@ -4,7 +4,7 @@ import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isOfDeployment } from '#model/secrets/secrets.ts';
 import type { Undone } from '#ops/apps/rollouts.ts';
-import { collect, deploymentFlags, noBackupFlag, yesFlag } from '#cli/core/command.ts';
+import { collect, deploymentFlags, noBackupFlag, trustFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConsent } from '#cli/output/host-access.ts';
 import { differenceLines } from '#ops/store/differences.ts';
@@ -44,6 +44,7 @@ export function undoOptions(command: Command<[string]>) {
       ]),
     )
     .addOption(yesFlag('with --with-data: do not ask for confirmation'))
+    .addOption(trustFlag())
     .addOption(noBackupFlag())
     .addOption(allowFlag());
 }
@@ -60,6 +61,7 @@ export function undoDeployment(context: Context, stack: string, flags: UndoFlags
 
   const to = flags.to === undefined ? undefined : Number(flags.to);
   if (flags.withData) return undoWithData(context, stack, to, flags);
+  if (flags.trust) throw new PhotonError('invalid_argument', '--trust needs --with-data');
 
   const run = (consent: Consent) =>
     context.ops.rollbackStack({ stack, to, prune, restoreEnv, restoreAllEnv, noBackup: !flags.backup, ...consent });
@@ -89,13 +91,14 @@ async function undoWithData(
   progressContext(context).terminal.out(
     `stack/${stack} rolls back to deployment ${deployment} with its data. That sets aside all writes since ${at}\n`,
   );
-  return restoreWhole(context, { stack, backup: id, withDeployment: true }, flags.yes, flags);
+  return restoreWhole(context, { stack, backup: id, withDeployment: true, trust: flags.trust }, flags.yes, flags);
 }
 
 /** Requests a previous revision of a service, and returns the exit code. It waits only with `--wait`. */
 export async function undoRevision(context: Context, service: string, flags: UndoFlags): Promise<number> {
   const { allowHostAccess, prune, restoreAllEnv, restoreEnv, to, wait } = flags;
   if (flags.withData) throw needsStack('--with-data', service);
+  if (flags.trust) throw needsStack('--trust', service);
   if (prune) throw needsStack('--prune', service);
   if (restoreEnv || restoreAllEnv) throw needsStack('restoring environment variables', service);
 

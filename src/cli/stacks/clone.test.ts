@@ -226,3 +226,15 @@ test('the list of previews says how to log in to them', async (t) => {
   await putAs(context, keyOf('demo', 'stack', 'wiki-pr-7'), { stack: 'wiki-pr-7', clone });
   await expect(ctl('stack', 'previews', 'wiki'), 0, /user clone.*secret show clone-password --stack wiki-pr-7/);
 });
+
+test('only an operator clones with --trust, and gets a warning', async (t) => {
+  const { context, ctl, keys } = await shop(t);
+  const args = ['stack', 'clone', 'shop', 'staging', '--trust', 'shop'];
+  const before = await keys();
+  const [, refusal] = await run(deployerOf(context), args);
+  assert.match(refusal, /only an operator trusts a database/);
+  assert.deepEqual(await keys(), before);
+
+  await expect(ctl(...args), 0, /app of shop can become the administrator/);
+  assert.deepEqual((await readRecord(context, 'stack', ['staging']))?.clone?.trusted_databases, ['shop']);
+});

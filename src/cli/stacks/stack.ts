@@ -14,6 +14,7 @@ import {
   deploymentFlags,
   noBackupFlag,
   timeoutOf,
+  trustFlag,
   waitFlag,
   yesFlag,
 } from '#cli/core/command.ts';
@@ -209,8 +210,9 @@ function addClone(stacks: Command): void {
   deploymentFlags(stacks.command('clone <stack> <name>'))
     .option('--backup <id>', 'use the data and the deployment of this backup, instead of a new one')
     .option('--allow-internet', 'let the clone reach hosts outside of the cluster, such as a mail server', false)
-    .run((context, stack, name, { allowInternet, backup, ...flags }) => {
-      const run = () => context.ops.cloneStack({ stack, name, backup, allowInternet });
+    .addOption(trustFlag())
+    .run((context, stack, name, { allowInternet, backup, trust, ...flags }) => {
+      const run = () => context.ops.cloneStack({ stack, name, backup, allowInternet, trust });
       return deploy(context, name, run, deployFlags({ ...flags, allowHostAccess: false }));
     });
 }

@@ -36,3 +36,8 @@ export function changingFilesNote(rows: readonly { backup_content?: BackupConten
     ? `note: ${changingFilesAdvice}\n`
     : '';
 }
+
+/** Says what a load with `--trust` allows. */
+export function trustWarning(databases: readonly string[]): string {
+  return `The app of ${databases.join(', ')} can become the administrator of its server, and read all databases there`;
+}

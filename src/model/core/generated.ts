@@ -7676,6 +7676,10 @@ export interface Stack {
      */
     by_operator?: boolean;
     /**
+     * The load of its data may give these databases the rights of the administrator. Only an operator sets it, and never for a disposable clone.
+     */
+    trusted_databases?: DatabaseNames;
+    /**
      * The host names in its `overrides` that are those of the original. It gets others for them.
      *
      * @maxItems 1024

@@ -1,6 +1,7 @@
 // Creates a clone: a new stack with a deployment, the secrets and the backed-up data of another one (ADR 69).
 // Guarantees: changes nothing of the original, and stops none of its services. A clone that cannot be deployed is
 // removed again. The controller restores its data (src/plan/stacks/fill-clone.ts), and no app runs before that.
+import { trustWarning } from '#model/backups/words.ts';
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret, Stack } from '#model/core/generated.ts';
@@ -49,17 +50,19 @@ export interface CloneStackInput {
   backup?: string | undefined;
   /** Its containers reach hosts outside of the cluster, such as the original's mail server. */
   allowInternet?: boolean | undefined;
+  /** For operators: the load may give the apps of these databases the rights of the administrator of the clone's server. */
+  trust?: string[] | undefined;
 }
 
 /**
  * Creates a stack with the data, the secrets and the deployment of a backup of another one. Returns as `deployStack`.
  * Needs the role for both stacks. Throws `not_found`, `already_exists`, `api_denied` for a deployer if the data was
- * written with a grant, and `invalid_argument` for what a clone cannot have.
+ * written with a grant or with `trust`, and `invalid_argument` for what a clone cannot have.
  * @role deployer for stacks, changes, secret
  */
 export async function* cloneStack(
   context: CloneContext,
-  { allowInternet, backup, name, stack }: CloneStackInput,
+  { allowInternet, backup, name, stack, trust = [] }: CloneStackInput,
 ): AsyncGenerator<StackEvent, Written[]> {
   yield* findStack(context, stack);
   const { record } = await readStackState(context, stack);
@@ -68,16 +71,22 @@ export async function* cloneStack(
   const deployment = chosen?.record.deployment ?? currentNumber(record);
 
   // These come before the backup, so that a refusal writes nothing.
+  if (trust.length > 0 && !(await new GrantRecords(context).mayGrant()))
+    throw new PhotonError('api_denied', 'only an operator trusts a database; nothing was written', {
+      next: 'Ask an operator',
+    });
   await refuseName(context, name);
   await readCopy(context, { from: stack, deployment, name });
   const data = chosen ? runOf(chosen.record) : await requestCloneBackup(context, stack);
 
   for (const unsaved of unclonedData(tables, stack, chosen?.parts ?? partsOf(tables, stack)))
     yield warning(`The backup lacks ${unsaved}, which starts empty in the clone`);
+  if (trust.length > 0) yield warning(trustWarning(trust));
   const clone = withoutUndefined<NonNullable<Stack['clone']>>({
     of: stack,
     backup: data,
     allows_internet: allowInternet || undefined,
+    trusted_databases: unlessEmpty(trust),
   });
   const deployed = yield* createClone(context, { name, clone, secretsFrom: stack, deployment });
   yield* await describeClone(context, name, clone);

@@ -1,11 +1,12 @@
 // Restores all data of a stack from one backup, and with it the deployment that ran (ADR 67).
 // Guarantees: a refusal writes nothing. The stack rolls back only once all its data is in place, and stays stopped until
 // then. The same call continues an interrupted one.
-import { describeInstant } from '#model/backups/words.ts';
+import { describeInstant, trustWarning } from '#model/backups/words.ts';
 import { type Advice, adviceIn, advise, asSentence, commandFor } from '#model/core/advice.ts';
 import { age } from '#model/core/duration.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, StackBackup } from '#model/core/generated.ts';
+import { sameJson, unlessEmpty } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -47,6 +48,8 @@ export interface StackRestoreInput extends Consent {
   at?: string | undefined;
   /** The stack also rolls back to the deployment that ran at the backup. */
   withDeployment?: boolean | undefined;
+  /** The load may give the apps of these databases the rights of their server's administrator. */
+  trust?: string[] | undefined;
   /** The caller confirms that the machines of lost nodes are off. */
   isMachineOff?: boolean | undefined;
   /** The caller confirms that older data replaces the data in use. */
@@ -71,7 +74,15 @@ const readyTimeoutMs = 900_000;
  * @role operator, changes
  */
 export async function* restoreStack(context: RestoreContext, input: StackRestoreInput): Wait {
-  const { at: _at, backup: _backup, confirm: _confirm, isMachineOff: _off, withDeployment: _with, ...consent } = input;
+  const {
+    at: _at,
+    backup: _backup,
+    confirm: _confirm,
+    isMachineOff: _off,
+    trust: _trust,
+    withDeployment: _with,
+    ...consent
+  } = input;
   const { moves, rollsBackTo } = await startOrContinue(context, input);
   const names = moves.map(moveName);
 
@@ -101,7 +112,7 @@ async function startOrContinue(
   const { tables } = snapshot;
   const open = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const underWay = open.filter(({ restore }) => restore?.stack === stack);
-  const { held_deployment: heldDeployment, run } = underWay[0]?.restore ?? {};
+  const { held_deployment: heldDeployment, run, trusted_databases: trusted = [] } = underWay[0]?.restore ?? {};
 
   const isNewest = (input.backup ?? input.at) === undefined;
   const source = chooseSource(context, tables, stack, isNewest ? { ...input, backup: run?.split('/')[1] } : input);
@@ -112,7 +123,8 @@ async function startOrContinue(
     const hasFailed = underWay.some((move) =>
       movesWith(tables, move).some((other) => hasEnded(other) && other.phase !== 'done'),
     );
-    if (!isSame || hasFailed)
+    const hasSameRights = sameJson(trusted, input.trust ?? []);
+    if (!isSame || !hasSameRights || hasFailed)
       throw refusal(
         stack,
         'another restore of it is under way',
@@ -128,6 +140,7 @@ async function startOrContinue(
   const options = {
     trigger: 'operator',
     is_source_off: input.isMachineOff,
+    trusted_databases: unlessEmpty(input.trust ?? []),
     withDeployment: deployment !== undefined,
   } as const;
   const moves = requestStackRestore(createContext(seeded), source, options, open);
@@ -273,6 +286,8 @@ function unconfirmed(
     return tables.services.get(service)?.record.stack === record.stack && newest !== snapshot && !isOfWhole;
   });
   if (newer.length > 0) sentences.push(`There is a newer backup of only ${newer.map(slotName).join(', ')}`);
+  const trusted = moves[0]?.restore?.trusted_databases;
+  if (trusted) sentences.push(trustWarning(trusted));
   if (deployment !== undefined) sentences.push(`The stack rolls back to deployment ${deployment}`);
   else if (isOfOtherDeployment)
     sentences.push(

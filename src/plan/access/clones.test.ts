@@ -26,6 +26,14 @@ test('only a deployer of the original, and of the stack with the data, creates a
   assert.match(refusal(both, { of: 'shop', by_operator: true }), /only an operator/);
 });
 
+test('only an operator trusts a database of a clone, and never of a disposable one', () => {
+  const operator: Principal = { name: 'anna', roles: [{ role: 'operator' }] };
+  const clone = { of: 'shop', trusted_databases: ['shop'] };
+  assert.equal(refusal(operator, clone), '');
+  assert.match(refusal({ name: 'ben', roles: [{ role: 'deployer' }] }, clone), /only an operator/);
+  assert.match(refusal(operator, { ...clone, is_disposable: true }), /trusts no database/);
+});
+
 test('no user makes an existing stack a clone, or frees a clone', () => {
   const admin: Principal = { name: 'anna', roles: [{ role: 'admin' }] };
   const clone = { of: 'shop' };

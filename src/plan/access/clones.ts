@@ -20,6 +20,8 @@ export function cloneRefusal(
   const foreign = [clone.of, dataStack].find((original) => !hasRole(principal, 'deployer', original));
   if (foreign !== undefined) return `a clone of ${foreign} needs the role deployer for that stack`;
   if (clone.by_operator && !hasRole(principal, 'operator')) return 'only an operator sets clone.by_operator';
+  if (clone.trusted_databases && !hasRole(principal, 'operator')) return 'only an operator trusts a database';
+  if (clone.trusted_databases && clone.is_disposable) return 'a disposable clone trusts no database';
   return isNameInUse(stack, owners) ? 'services or data have the name of this clone' : undefined;
 }
 

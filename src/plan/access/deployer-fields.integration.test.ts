@@ -99,7 +99,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides
       deployment traefik_routes
       clone.of clone.backup clone.awaits_data clone.problem clone.by_operator clone.replaced_hosts clone.allows_internet
-      clone.is_disposable clone.pull_request clone.created_for`,
+      clone.trusted_databases clone.is_disposable clone.pull_request clone.created_for`,
     harmless: `cancelled by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
       backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.before_update backup.stop backup.pause backup.dump
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at

@@ -18,6 +18,8 @@ interface RestoreFromBackup {
   server: Pick<Service, 'name' | 'stack'>;
   database: string;
   from: { service: string; database: string; snapshot: Pick<Snapshot, 'id' | 'at'> };
+  /** The databases that an operator trusts. Both the name in the backup and the new one count. */
+  trusted?: readonly string[] | undefined;
 }
 
 /**
@@ -25,13 +27,14 @@ interface RestoreFromBackup {
  * `id`: its `request_id`.
  */
 export function databaseRestoreFrom(
-  { database, from, server }: RestoreFromBackup,
+  { database, from, server, trusted = [] }: RestoreFromBackup,
   id: string,
   nowMs: number,
 ): DatabaseChange {
   const restore: Restore = { at: from.snapshot.at, database, snapshot: from.snapshot.id };
   if (from.service !== server.name) restore.from = from.service;
   if (from.database !== database) restore.from_database = from.database;
+  if (trusted.includes(database) || trusted.includes(from.database)) restore.is_trusted = true;
 
   const change = { service: server.name, stack: server.stack, request_id: id, restore, since: timestamp(nowMs) };
   return withoutUndefined<DatabaseChange>(change);

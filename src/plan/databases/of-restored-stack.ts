@@ -70,7 +70,8 @@ function nextStep(
   const requestId = sha256Hex(`${nonce} ${move.move_id} ${sqlName}`).slice(0, 6);
   const from = { service: serverName, database: sqlName, snapshot: { id: snapshot, at } };
   const key = context.key('database-change', serverName);
-  const record = databaseRestoreFrom({ server, database: sqlName, from }, requestId, nowMs);
+  const trusted = move.restore?.trusted_databases;
+  const record = databaseRestoreFrom({ server, database: sqlName, from, trusted }, requestId, nowMs);
   const expect = change?.modRevision ?? tables.invalid.get(key)?.modRevision ?? 0;
   return { database: { ...database, request_id: requestId }, writes: [{ key, record, expect }] };
 }

@@ -11,11 +11,11 @@ import { movesOf } from '#plan/volumes/move-record.ts';
 import { requestStackRestore } from './restore-stack.ts';
 
 class Cluster extends StackCluster {
-  restore(backup = this.newest(), withDeployment = false): Move[] {
+  restore(backup = this.newest(), withDeployment = false, trusted?: string[]): Move[] {
     const moves = requestStackRestore(
       createContext(this.snapshot()),
       backup,
-      { trigger: 'operator', withDeployment },
+      { trigger: 'operator', withDeployment, trusted_databases: trusted },
       [],
     );
     if ('advice' in moves) assert.fail(moves.problem);
@@ -201,6 +201,22 @@ test('if the second database fails, the stack stays stopped until the restore th
   assert.deepEqual(cluster.running(), ['main', 'shop-web']);
   cluster.wait(3 * 86_400);
   assert.deepEqual(cluster.phases(), []);
+});
+
+test('a restore trusts only the named databases, on its own servers and on shared ones', () => {
+  const cluster = withSharedServer(shopService('web'), ['first', 'second']);
+  const loads = new Map<unknown, unknown>();
+  cluster.ends = ({ database, task, trusted_databases: trusted }) => {
+    if (task === 'restore' || task === 'replace') loads.set(database?.name ?? 'own', trusted);
+    return 'done';
+  };
+  cluster.restore(undefined, false, ['app_shop_second']);
+  cluster.wait(60);
+  assert.deepEqual(Object.fromEntries(loads), {
+    own: ['app_shop_second'],
+    app_shop_first: undefined,
+    app_shop_second: ['app_shop_second'],
+  });
 });
 
 test('mixed data is not backed up as a whole', () => {

@@ -21,7 +21,8 @@ export interface StackData {
   parts: readonly SavedPart[];
 }
 
-export interface StackRestoreOptions extends Pick<RestoreRequest, 'trigger' | 'is_source_off' | 'needs_all'> {
+export interface StackRestoreOptions
+  extends Pick<RestoreRequest, 'trigger' | 'is_source_off' | 'needs_all' | 'trusted_databases'> {
   /** The revisions of the backup get the data, and the stack stays stopped until another deployment is written. */
   withDeployment?: boolean | undefined;
 }
@@ -67,6 +68,7 @@ export function requestStackRestore(
     return { problem: 'no service of the backup still exists', advice: 'deploy the stack with these services first' };
 
   const shared: Partial<Restore> = { stack, together: sha256Hex(`${nonce} ${stack} ${nowMs}`).slice(0, 12) };
+  if (options.trusted_databases) shared.trusted_databases = options.trusted_databases;
   if (id !== undefined) shared.run = runOf({ stack, backup_id: id });
   const { deployment } = runningDeploymentOf(tables, stack);
   if (withDeployment && deployment !== undefined) shared.held_deployment = deployment;

@@ -308,8 +308,9 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
   if (snapshot !== undefined) order.snapshot = snapshot;
   else if (restore.at !== undefined) order.at = restore.at;
   if (restore.skips_damaged) order.skips_damaged = true;
-  // The server of another part may have a database of the same name.
-  if (restore.trusted_databases && isOwnService) order.trusted_databases = restore.trusted_databases;
+  // The server of another part may have a database of the same name, so only the trust for a whole stack covers that.
+  const isCovered = isOwnService || restore.together !== undefined || move.trigger === 'clone';
+  if (restore.trusted_databases && isCovered) order.trusted_databases = restore.trusted_databases;
   // After a total loss the order asks for no images: no node has the built ones, and no instance runs that needs them.
   if (restore.needs_all) order.images = [];
   // An old backup of the cluster may name a snapshot that is deleted. The agent then chooses one by this time.

@@ -173,6 +173,17 @@ test('data that was written with a grant goes only to the clone of an operator',
   }
 });
 
+test("each load of a clone trusts the databases that its record names, unless it is a preview or a deployer's", () => {
+  const trustedWith = (more: Partial<Stack['clone']>) => {
+    const cluster = new CloningCluster();
+    cluster.clone(undefined, { trusted_databases: ['shop'], ...more });
+    return cluster.restores.map((order) => order.trusted_databases);
+  };
+  assert.deepEqual(trustedWith({ by_operator: true }), [['shop'], ['shop']]);
+  assert.deepEqual(trustedWith({}), [undefined, undefined]);
+  assert.deepEqual(trustedWith({ by_operator: true, is_disposable: true }), [undefined, undefined]);
+});
+
 test('the status that an earlier clone has left does not end the wait for the data', () => {
   const cluster = new CloningCluster();
   cluster.statusUid = 'bbbbbbbb';
@@ -236,15 +247,19 @@ test("the databases of a shared server are restored one by one into the clone's 
       writes: [{ ...write, record: { ...(write.record as DatabaseChange), outcome: 'done' } }],
     });
   };
-  cluster.clone([
-    appOf('staging', 'web', databasesOn('staging-main')),
-    serverOf({ name: 'staging-main', stack: 'staging' }),
-  ]);
+  cluster.clone(
+    [appOf('staging', 'web', databasesOn('staging-main')), serverOf({ name: 'staging-main', stack: 'staging' })],
+    { by_operator: true, trusted_databases: ['app_shop_b'] },
+  );
 
   assert.partialDeepStrictEqual(started, [
     { service: 'staging-main', restore: { from: 'main', from_database: 'app_shop_a', database: 'app_staging_a' } },
     { service: 'staging-main', restore: { from: 'main', from_database: 'app_shop_b', database: 'app_staging_b' } },
   ]);
+  assert.deepEqual(
+    started.map(({ restore }) => restore?.is_trusted),
+    [undefined, true],
+  );
   assert.equal(cluster.running('staging-web').length, 1);
   assert.deepEqual(cluster.restores, []);
 });

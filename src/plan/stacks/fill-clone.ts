@@ -28,6 +28,8 @@ interface Filling {
   context: PlanContext;
   entry: Entry<Stack>;
   backup: WholeBackup;
+  /** The databases that an operator trusts. */
+  trusted: string[] | undefined;
   /** Each service of the original, as it was at the backup, with the one that the clone has for it. */
   pairs: { original: Service; copy: Service }[];
 }
@@ -63,7 +65,8 @@ function fill(context: PlanContext, entry: Entry<Stack>): Progress {
 
   if (!hasAllServices(tables, entry.record)) return 'waiting';
 
-  const filling = { context, entry, backup, pairs: pairsOf(tables, stack, backup) };
+  const trusted = clone?.by_operator && !clone.is_disposable ? clone.trusted_databases : undefined;
+  const filling = { context, entry, backup, trusted, pairs: pairsOf(tables, stack, backup) };
   const problem = whyNotRehearsable(filling);
   return problem === undefined ? combine([restoreVolumes(filling), restoreDatabases(filling)]) : { problem };
 }
@@ -186,13 +189,18 @@ function volumeFor(source: string, slot: number, { copy, original }: Filling['pa
 }
 
 /** Starts the move for some parts, or returns its progress. `origin`: the node that has made their backups. */
-function restoreGroup({ context, entry }: Filling, parts: RestorePart[], origin: string | undefined): Progress {
+function restoreGroup(
+  { context, entry, trusted }: Filling,
+  parts: RestorePart[],
+  origin: string | undefined,
+): Progress {
   const { nowMs, tables } = context.snapshot;
   const slots = parts.map(({ service, slot }) => ({ service, slot }));
   const volumes = parts.flatMap(({ sources }) => sources);
   const request = { service: '', slot: 0, ...slots[0], to: '', trigger: 'clone' as const, slots, volumes };
+  const restore = { parts, ...(trusted && { trusted_databases: trusted }) };
   // An earlier clone of this name has other ids.
-  const move = newMove({ ...request, restore: { parts } }, String(entry.createRevision), nowMs);
+  const move = newMove({ ...request, restore }, String(entry.createRevision), nowMs);
   const key = context.key('move', move.service, move.move_id);
   const started = tables.moves.get(key)?.record;
   if (started) return progressOfMove(started);
@@ -227,7 +235,7 @@ type DatabaseRestore = Parameters<typeof databaseRestoreFrom>[0];
 
 /** Restores the databases that the original has on servers of `db create`. */
 function restoreDatabases(filling: Filling): Progress {
-  const { backup, context, entry, pairs } = filling;
+  const { backup, context, entry, pairs, trusted } = filling;
   const restores = new Map<string, DatabaseRestore>();
   for (const { copy, original } of pairs)
     for (const requested of requestedDatabasesOf(copy)) {
@@ -243,7 +251,7 @@ function restoreDatabases(filling: Filling): Progress {
       // A deployer can write any stack into the services of a deployment.
       const from = { service: saved.server, database: sqlNameOf({ ...saved, stack: backup.record.stack }), snapshot };
       const database = sqlNameOf(requested);
-      restores.set(`${server.name} ${database}`, { server, database, from });
+      restores.set(`${server.name} ${database}`, { server, database, from, trusted });
     }
 
   const sorted = [...restores].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, restore]) => restore);

@@ -34,7 +34,7 @@ trusts() { printf '%s\n' "$trusted" | grep -qaxF -e "$1"; }
 
 advice() {
   [ "$is_scratch" ] || ! printf '%s\n' "$outcomes" | grep -qa '^untrusted ' ||
-    echo '; if it only lacks a right, and you trust its app, restore or upgrade the database server itself with --trust DATABASE'
+    echo '; if it only lacks a right, and you trust its app, restore, clone or upgrade it with --trust DATABASE'
 }
 
 # Exits if `failed` was called. The last line of errors then says what is missing.

@@ -21,8 +21,7 @@ has_clients=1
 ! trusts "$database" || trusted=photoncloud_restore
 . ./load-databases.sh
 [ -z "$failures" ] || {
-  # Only a restore from the archive, which has no `$original`, has the option --trust.
-  echo "the dump of $database did not load: $(grep -im 1 error: errors || head -n 1 errors)$([ "${original:-}" ] || advice)" >&2
+  echo "the dump of $database did not load: $(grep -im 1 error: errors || head -n 1 errors)$(advice)" >&2
   exit "$unloaded_code"
 }
 

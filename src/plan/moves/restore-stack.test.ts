@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Deployment, Move, Service } from '#model/core/generated.ts';
+import type { Deployment, Move, Service, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { moveActivity } from '#plan/activities/moves.ts';
 import { serverNamed, shopService, StackCluster } from '#plan/backups/testing/stack-cluster.ts';
@@ -97,6 +97,15 @@ test('if one part fails, no part is replaced', () => {
   const cluster = new Cluster(services);
   cluster.ends = ({ app, step }) => (app?.service === 'shop-db' && step === 'prepare' ? 'failed' : 'done');
   cluster.restore();
+  assert.deepEqual([cluster.phases(), cluster.running()], [['failed', 'cancelled'], all]);
+});
+
+test('if a server loads only some of its databases, no part is replaced', () => {
+  const cluster = new Cluster(services);
+  const isLoad = ({ app, task }: VolumeOrder): boolean => task === 'restore' && app?.service === 'shop-db';
+  cluster.missing = (order) => (isLoad(order) ? ['shop'] : undefined);
+  cluster.restore();
+  cluster.wait(60);
   assert.deepEqual([cluster.phases(), cluster.running()], [['failed', 'cancelled'], all]);
 });
 

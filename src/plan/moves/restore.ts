@@ -204,6 +204,13 @@ function whyUnsafeToReplace(
   if (missingVolumes !== undefined && changesNode && !isLossAccepted)
     return `${missingVolumes}, whose data is on node ${from}`;
 
+  // The other parts of the stack would not match a database that is missing.
+  const unloaded = orders.flatMap(({ record }) => statusOfStep(record)?.missing_databases ?? []);
+  if (unloaded.length > 0 && restore.together !== undefined && move.trigger === 'operator') {
+    const cause = missingVolumes ?? `the database ${unloaded[0]} did not load`;
+    return `${cause}. To do without it, restore the services one by one`;
+  }
+
   const rival = others.find((other) => !other.restore?.databases && group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
 

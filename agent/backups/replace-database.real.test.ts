@@ -174,7 +174,8 @@ for (const image of ['postgres', 'mariadb'] as const)
       else await writeFile(file, 'no archive');
 
       const { code, stderr } = await server.replace(broken, 'app_shop_db', 'app_shop_db', 'before_broken');
-      assert.equal(code, unloadedCode);
+      // PostgreSQL's dump already fails on the scratch server.
+      assert.equal(code, image === 'mariadb' ? unloadedCode : 1);
       assert.match(stderr, image === 'mariadb' ? /DELETE command denied/ : /valid archive/);
       assert.equal(/--trust/.test(stderr), image === 'postgres');
       assert.equal(await server.query('app_shop_db', items), '1TEA\n2MILK');

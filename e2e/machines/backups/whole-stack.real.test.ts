@@ -195,7 +195,7 @@ test('a stack stays stopped if its second database does not load, and --trust fi
   await on.ctl('db', 'shell', 'main', '--', '-d', 'app_pair_a', '-Atc', first);
   await on.ctl('backup', 'run', 'pair');
   const refused = await cluster.admin.ctl(['backup', 'restore', 'pair', '--yes', '--trust', 'postgres']);
-  assert.match(refused.stdout + refused.stderr, /app_pair_a did not load/);
+  assert.match(refused.stdout + refused.stderr, /app_pair_a.*permission denied.*the data in use has not changed/s);
   await waitFor('the stack to run', async () => {
     const tries = [on.tryIn('pair-app', 'true'), on.tryIn('pair-db', psql('SELECT 1', ownUrl))];
     return (await Promise.all(tries)).every(({ code }) => code === 0);

@@ -7,9 +7,10 @@
 : "${original:?}" "${database:?}"
 
 has_clients=''
+! trusts "$database" || trusted=$original
 . ./load-databases.sh
 [ -z "$failures" ] || {
-  echo "$failures" >&2
+  echo "$failures$(advice)" >&2
   exit 1
 }
 rm "$dump"/*

@@ -183,6 +183,13 @@ test('the PostgreSQL of the compose file is upgraded, and later deployments keep
   await on.ctl('backup', 'run', 'shop');
 });
 
+test('a clone of the upgraded stack has its rows and its version', async () => {
+  await on.ctl('stack', 'clone', 'shop', 'staging', wait);
+  assert.equal(await on.inApp('staging-web', psql('SELECT * FROM notes ORDER BY 1')), await notes());
+  assert.match(await on.inApp('staging-web', psql('SHOW server_version')), /^18/);
+  await on.ctl('stack', 'delete', 'staging', '--yes', wait);
+});
+
 /** Deploys a stack with host access from /srv/STACK, and returns the exit code and the output. */
 async function deployWithAccess(stack: string, services: object): Promise<{ code: number | null; text: string }> {
   const file = `/srv/${stack}/compose.yaml`;

@@ -85,7 +85,7 @@ const backupTexts = {
   unsaved: 'It has data without a scheduled backup. Its volumes or its database server say why.',
   failed: 'A backup or its check has failed, or is overdue.',
   excluded: 'Its volumes are excluded from backups.',
-  no_data: 'Its services keep no files of their own.',
+  no_data: 'Its services have no files of their own so far.',
 } as const;
 
 function Backup({ stack }: { stack: string }) {

@@ -68,6 +68,14 @@ test('a service without a ready instance is critical, and a user of another stac
   assert.deepEqual(lines(cluster, { leader: undefined, stacks: ['shop'] }), []);
 });
 
+test('a service of a clone without a ready instance is only a warning', () => {
+  const cluster = running();
+  cluster.put('stack', { stack: 'blog', clone: { of: 'shop' } }, 'blog');
+  cluster.put('service', serviceOf('blog-large', { stack: 'blog', placement: { roles: ['gpu'] } }));
+  rounds(cluster);
+  assert.deepEqual(lines(cluster), ['warning service/blog-large slot 0 no_node']);
+});
+
 test('a node without its agent is a problem before and after it counts as failed, and a mass loss is one problem', () => {
   const cluster = running(6);
   cluster.die('node-6');

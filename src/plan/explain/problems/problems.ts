@@ -19,7 +19,9 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
 export function problemsIn(facts: IndexedFacts): ClusterProblem[] {
   const { stacks } = facts;
   const isVisible = ({ stack }: ClusterFinding): boolean => !stacks || (stack !== undefined && stacks.includes(stack));
-  const listed = findAll(facts).filter((finding) => !finding.isQuiet && isVisible(finding));
+  const listed = findAll(facts)
+    .filter((finding) => !finding.isQuiet && isVisible(finding))
+    .map((finding) => withoutCriticalClone(facts, finding));
 
   // The instances of a service often fail alike, and are one problem then.
   const groups = Map.groupBy(listed, (finding) =>
@@ -35,6 +37,12 @@ export function problemsIn(facts: IndexedFacts): ClusterProblem[] {
     return problemOf(first, { alike, cause, advice: adviser(toFix) });
   });
   return problems.sort(bySeverity);
+}
+
+/** Lowers a critical finding of a clone to a warning: a clone exists to be broken, and has no visitors. */
+function withoutCriticalClone({ tables }: IndexedFacts, finding: ClusterFinding): ClusterFinding {
+  const isOfClone = tables.stacks.get(finding.stack ?? '')?.record.clone !== undefined;
+  return isOfClone && finding.severity === 'critical' ? { ...finding, severity: 'warning' } : finding;
 }
 
 const isSameRecord = (a: ClusterFinding, b: ClusterFinding): boolean =>

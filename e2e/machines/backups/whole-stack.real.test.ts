@@ -105,15 +105,17 @@ test('one command restores all parts with their deployment, and leaves the other
 });
 
 test('a restore without an id takes the newest complete backup', async (t) => {
+  await writeAll('newer');
+  await on.ctl('backup', 'run', 'shop');
   await writeAll('again');
   t.diagnostic(await on.ctl('backup', 'restore', 'shop', '--yes'));
-  assert.deepEqual(await readAll(), { file: 'saved', attached: 'saved', own: 'saved', other: 'again', version: '1' });
+  assert.deepEqual(await readAll(), { file: 'newer', attached: 'newer', own: 'newer', other: 'again', version: '1' });
 });
 
 test('a single volume is still restored alone', async () => {
   await writeAll('last');
   await on.ctl('backup', 'restore', 'shop-shop', '--yes');
-  assert.deepEqual(await readAll(), { file: 'saved', attached: 'last', own: 'last', other: 'last', version: '1' });
+  assert.deepEqual(await readAll(), { file: 'newer', attached: 'last', own: 'last', other: 'last', version: '1' });
 });
 
 test('a stack whose only data is an attached database gets a scheduled backup', async () => {

@@ -652,7 +652,7 @@ test("a stack's deployer turns recover on and off in one form, and a viewer only
   await form.getByText('With recover, an outage of the store stops the app').waitFor();
   await checkAccessible(own);
   await submit(own, 'Change the schedule');
-  await section(own).getByText('from a backup up to 10 minutes old').waitFor();
+  await section(own).getByText('from a backup up to 10 min old').waitFor();
   assert.deepEqual((await stored<Service>('service', 'files-web')).recover, { max_age_s: 600 });
 
   const viewer = await logIn({ role: 'viewer', stack: 'files' });

@@ -27,7 +27,7 @@ async function start(t: TestContext, files = filesOf(), storage = s3) {
   return {
     ...shop,
     /** Runs the command, and matches its output together with the schedule that it shows afterwards. */
-    async schedule(args: string[], code: number, pattern = /(?:)/, as: Parameters<typeof run>[0] = context) {
+    schedule: async (args: string[], code: number, pattern = /(?:)/, as: Parameters<typeof run>[0] = context) => {
       const changed = args.length > 0 ? await expect(run(as, ['backup', 'schedule', 'shop', ...args]), code) : '';
       const output = changed + (await expect(run(as, ['backup', 'schedule', 'shop']), 0));
       assert.match(output, pattern);

@@ -378,7 +378,7 @@ test('if its tag moves after the confirmation, the load and the server get the i
     for (const name of ['shop-db', `shop-db-load-${changeIn(cluster).request_id}`])
       for (const { image_digest: digest } of cluster.assignments(name)) started.set(name, digest);
   });
-  assert.deepEqual([changeIn(cluster).outcome, ...started.values()].sort(), ['done', confirmed, confirmed]);
+  assert.deepEqual([changeIn(cluster).outcome, ...started.values()], ['done', confirmed, confirmed]);
 });
 
 test('if the grant of its server is revoked, a stalled upgrade loses the grants of its jobs', async (t) => {

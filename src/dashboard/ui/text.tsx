@@ -20,6 +20,14 @@ export function wordsOf(code: string): string {
   return code.replaceAll('_', ' ').replace(/^./, (first) => first.toUpperCase());
 }
 
+/** Formats seconds as `45 s`, `3 min 20 s`, `10 min` or `2 h 5 min`. */
+export function durationText(seconds: number): string {
+  const minutes = Math.floor(seconds / 60);
+  if (minutes === 0) return `${seconds} s`;
+  const text = minutes < 60 ? `${minutes} min ${seconds % 60} s` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+  return text.replace(/ 0 \w+$/, '');
+}
+
 const units = [
   [86_400, 'd'],
   [3600, 'h'],

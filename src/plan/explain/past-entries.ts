@@ -119,7 +119,7 @@ export function subjectKeyOf({ stack = '', subject }: ClusterProblem): string {
 function causeKeyOf(cause: ClusterProblem): string {
   const { details = {}, reason, stack = '' } = cause;
   if (reason === 'invalid_record') return `${stack} ${incidentKeyOf(cause)}`;
-  if (reason === 'commit_failed') return `${subjectKeyOf(cause)}${reason} ${details['commit']}`;
+  if (reason === 'commit_failed') return `${subjectKeyOf(cause)}${reason} ${String(details['commit'])}`;
   const { exit_code: code, host, problem = '' } = details;
   const words = String(problem)
     .split(' ')

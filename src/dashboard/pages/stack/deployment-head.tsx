@@ -2,7 +2,7 @@
 import type { ReactNode } from 'react';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { DeploymentStatus } from '#dashboard/pages/apps.tsx';
-import { Paragraph, printable, Time } from '#dashboard/ui/text.tsx';
+import { durationText, Paragraph, printable, Time } from '#dashboard/ui/text.tsx';
 import { shortCommit } from '#model/stacks/origin.ts';
 
 export type Deployment = ResultOf<'stackHistory'>[number];
@@ -14,12 +14,6 @@ function titleOf({ description, origin: { subject, template = '', type } }: Depl
   if (type === 'commit') return subject || 'A commit';
   if (type === 'template') return `Template ${template}`;
   return capitalized(description);
-}
-
-function durationText(seconds: number): string {
-  const minutes = Math.floor(seconds / 60);
-  if (minutes === 0) return `${seconds} s`;
-  return minutes < 60 ? `${minutes} min ${seconds % 60} s` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
 }
 
 /** `children` are beside its result. */

@@ -1,13 +1,13 @@
 // When a stack is backed up, whether it is restored automatically, and the form that changes both.
 import { useState } from 'react';
 import { commandLine } from '#model/core/advice.ts';
-import { span } from '#model/core/duration.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { durationText } from '#dashboard/ui/text.tsx';
 
 type Schedule = ResultOf<'readBackupSchedule'>;
 
@@ -40,7 +40,7 @@ function factsOf({ overrides, recover, schedule, target }: Schedule) {
   const times = schedule && (preset?.label ?? `${schedule.cron} (${schedule.time_zone})`);
   const ages = [...Map.groupBy(recover, ({ max_age_s: maxAgeS }) => maxAgeS)].map(([maxAgeS, services]) => (
     <p key={maxAgeS}>
-      <ServiceLinks names={services.map(({ service }) => service)} />, from a backup up to {span(1000 * maxAgeS)} old
+      <ServiceLinks names={services.map(({ service }) => service)} />, from a backup up to {durationText(maxAgeS)} old
       {maxAgeS !== overrides.max_age_s && ' (set in its files)'}
     </p>
   ));

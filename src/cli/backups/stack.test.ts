@@ -133,6 +133,27 @@ test('an operator who cancels a restore that has failed halfway releases the sta
   assert.deepEqual([(await failed())?.desired, (await failed())?.restore?.holds], ['cancelled', undefined]);
 });
 
+test('one cancellation releases a stack whose restore has failed halfway twice', async (t) => {
+  const project = await start(t);
+  await failHalfway(project);
+  const moves = () => readRecords(project.context, 'move');
+  for (const move of await moves()) {
+    const id = `${move.move_id}2`;
+    await project.put('move', [move.service, id], {
+      ...move,
+      move_id: id,
+      restore: { ...move.restore, together: 'b' },
+    });
+  }
+
+  const failed = async () => (await moves()).filter(({ phase }) => phase === 'failed');
+  await expect(run(project.context, ['activity', 'cancel', 'move', `shop-shop/${(await failed())[1]?.move_id}`]), 0);
+  assert.deepEqual(
+    (await failed()).map(({ restore }) => restore?.holds),
+    [undefined, undefined],
+  );
+});
+
 test('--trust restores the stack, warns first, and continues no restore with other rights', async (t) => {
   const { context } = await start(t);
   await expect(

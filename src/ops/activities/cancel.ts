@@ -14,7 +14,7 @@ import { rebootId } from '#plan/activities/reboot.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { movesNamed } from '#plan/moves/named.ts';
 import { isPastReturn } from '#plan/moves/together.ts';
-import { holdsMixedData, isBeforeSwitch, movesWith, slotName, withoutHold } from '#plan/volumes/move-record.ts';
+import { holdsMixedData, isBeforeSwitch, movesOf, slotName, withoutHold } from '#plan/volumes/move-record.ts';
 import { isOpen } from '#plan/volumes/rebalance-step.ts';
 import { whyNotCancelled } from './access.ts';
 
@@ -95,9 +95,11 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
   });
 }
 
-/** Lets a stack start although its restore has replaced only a part of its data. */
+/** Lets a stack start although its restore has replaced only a part of its data. Each failed attempt holds it. */
 async function acceptMixedData(context: OpContext, tables: ClusterTables, move: Move): Promise<Cancellation> {
-  const holding = movesWith(tables, move).filter((other) => holdsMixedData(tables, other));
+  const holding = movesOf(tables)
+    .map(({ record }) => record)
+    .filter((other) => other.restore?.stack === move.restore?.stack && holdsMixedData(tables, other));
   for (const { move_id: id, service } of holding)
     await changeRecord(context, 'move', [service, id], (record) => ({ ...withoutHold(record), desired: 'cancelled' }));
   return { changed: true };

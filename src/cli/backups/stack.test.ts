@@ -175,6 +175,24 @@ test('--trust restores the stack, warns first, and continues no restore with oth
   await assert.rejects(collect(restoreStack(context, input)), /another restore of it is under way/);
 });
 
+test('a restore with --trust that awaits only its rollback is continued without that option', async (t) => {
+  const { context, put, record } = await start(t);
+  const input = { stack: 'shop', withDeployment: true, confirm: true };
+  const interruptAfter = async (trust: string[], isReached: () => Promise<boolean>): Promise<void> => {
+    const interrupt = new AbortController();
+    const ended = collect(restoreStack({ ...context, signal: interrupt.signal }, { ...input, trust }));
+    await Promise.race([ended, context.clock.until(isReached, 60_000, 'the restore')]);
+    interrupt.abort();
+    await settle(context, ended);
+  };
+
+  await interruptAfter(['app'], async () => (await readRecords(context, 'move')).length === 2);
+  for (const move of await readRecords(context, 'move'))
+    await put('move', [move.service, move.move_id], { ...move, phase: 'starting' });
+  await interruptAfter([], async () => (await record())?.deployment === 3);
+  assert.equal((await record())?.deployment, 3);
+});
+
 test('no data is replaced if the rollback lacks its grant', async (t) => {
   const { context, record } = await start(t, { privileged: true });
   const restoring = collect(restoreStack(context, { stack: 'shop', withDeployment: true, confirm: true }));

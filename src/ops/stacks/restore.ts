@@ -36,7 +36,7 @@ import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot
 import { requestStackRestore, unrestoredData } from '#plan/moves/restore-stack.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { servicesIn } from '#plan/stacks/deployment-records.ts';
-import { hasEnded, movesOf, movesWith, slotName } from '#plan/volumes/move-record.ts';
+import { hasEnded, isBeforeSwitch, movesOf, movesWith, slotName } from '#plan/volumes/move-record.ts';
 import { moveRows } from '#ops/moves/moves.ts';
 
 /** The input of `restoreStack`. */
@@ -123,8 +123,8 @@ async function startOrContinue(
     const hasFailed = underWay.some((move) =>
       movesWith(tables, move).some((other) => hasEnded(other) && other.phase !== 'done'),
     );
-    const hasSameRights = sameJson(trusted, input.trust ?? []);
-    if (!isSame || !hasSameRights || hasFailed)
+    const loadsWithOtherRights = underWay.some(isBeforeSwitch) && !sameJson(trusted, input.trust ?? []);
+    if (!isSame || loadsWithOtherRights || hasFailed)
       throw refusal(
         stack,
         'another restore of it is under way',

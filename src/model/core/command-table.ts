@@ -150,7 +150,7 @@ export const operationCommands = {
   removeBackupTarget: ['backup target delete', { name: arg, force }],
   restoreBackup: ['backup restore', { slots: arg, snapshot: optionalArg, skipDamaged: toggle('--skip-damaged'), as: option('--as'), isMachineOff: toggle('--machine-is-off') }],
   restoreRevision: ['backup restore', { slots: arg, at: option('--at'), toRevision: requiredOption('--to-revision') }],
-  restoreStack: ['backup restore', { stack: arg, backup: optionalArg, withDeployment: toggle('--with-deployment'), isMachineOff: toggle('--machine-is-off') }],
+  restoreStack: ['backup restore', { stack: arg, backup: optionalArg, at: option('--at'), withDeployment: toggle('--with-deployment'), isMachineOff: toggle('--machine-is-off') }],
   runBackup: ['backup run', { slots: arg }],
   runStackBackup: ['backup run', { stack: arg, pause: toggle('--pause') }],
   setBackupSchedule: ['backup schedule', { stack: arg, schedule: optionalArg, recover: toggle('--recover'), noRecover: toggle('--no-recover'), maxAge: option('--max-age') }],

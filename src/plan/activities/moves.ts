@@ -47,7 +47,7 @@ function describeMove(move: Move): string {
 
 /** Returns the status of a move as an activity. A restore that lacks data counts as failed. */
 function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
-  const explained = holdsMixedData(tables, move) ? explainMixedData(move) : explainMove(tables, move);
+  const explained = holdsMixedData(tables, move) ? explainMixedData(tables, move) : explainMove(tables, move);
   const { details, message: general, reason } = explained;
   const message = describeDatabases(move) ?? general;
   if (!hasEnded(move)) {

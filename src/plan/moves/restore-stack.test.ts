@@ -8,10 +8,10 @@ import { databaseJobOf } from '#plan/databases/records.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { movesOf } from '#plan/volumes/move-record.ts';
-import { requestStackRestore } from './restore-stack.ts';
+import { requestStackRestore, type StackData } from './restore-stack.ts';
 
 class Cluster extends StackCluster {
-  restore(backup = this.newest(), withDeployment = false, trusted?: string[]): Move[] {
+  restore(backup: StackData = this.newest(), withDeployment = false, trusted?: string[]): Move[] {
     const moves = requestStackRestore(
       createContext(this.snapshot()),
       backup,
@@ -210,6 +210,16 @@ test('if the second database fails, the stack stays stopped until the restore th
   assert.deepEqual(cluster.running(), ['main', 'shop-web']);
   cluster.wait(3 * 86_400);
   assert.deepEqual(cluster.phases(), []);
+});
+
+test('the advice for separate backups names their time, as a later backup of a server has the mixed data', () => {
+  const cluster = withSharedServer(shopService('web'), ['first', 'second']);
+  cluster.ends = ({ database }) => (database?.name === 'app_shop_second' ? 'failed' : 'done');
+  const { parts } = cluster.newest();
+  cluster.restore({ record: { stack: 'shop' }, parts });
+  cluster.wait(60);
+  const times = parts.map(({ snapshot }) => snapshot?.at).sort();
+  assert.match(cluster.advice(), new RegExp(`backup restore shop --at[ =]${times.at(-1)}`));
 });
 
 test('a restore trusts only the named databases, on its own servers and on shared ones', () => {

@@ -204,7 +204,7 @@ export function servicesHeldWith({ services }: ClusterTables, { restore }: Move)
 function holdsOfStackRestore(tables: ClusterTables, move: Move): Hold[] {
   const isMixed = holdsMixedData(tables, move);
   if (!isMixed && (!move.restore?.holds || move.phase === 'failed' || move.phase === 'cancelled')) return [];
-  const reason = isMixed ? explainMixedData(move) : reasonOfRestore(tables, move);
+  const reason = isMixed ? explainMixedData(tables, move) : reasonOfRestore(tables, move);
   return servicesHeldWith(tables, move).map((service) => ({
     service,
     slots: [],

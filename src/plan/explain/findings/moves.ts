@@ -8,7 +8,7 @@ export function moveFindings({ tables }: IndexedFacts): ClusterFinding[] {
   return failedMoves(oldestFirst(tables.moves.values())).map((move) => {
     const { ended_at: since, from, service, slot, slots = [], to } = move;
     const affects = [`node/${from}`, `node/${to}`, ...slots.map((moved) => serviceSubject(moved.service))];
-    const reason = holdsMixedData(tables, move) ? explainMixedData(move) : explainMove(tables, move);
+    const reason = holdsMixedData(tables, move) ? explainMixedData(tables, move) : explainMove(tables, move);
     return findingOf(serviceSubject(service, slot), reason, { service, slot, since, affects });
   });
 }

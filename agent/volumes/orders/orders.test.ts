@@ -22,7 +22,7 @@ async function begin(bed: Bed) {
   };
   bed.openHandlers = (tools) => {
     opened.push(tools);
-    return { send: { run }, outdate: { run }, backup: { run }, verify: { run }, pause: { run } };
+    return { send: { run }, outdate: { run }, backup: { run }, verify: { run }, pause: { run }, replace: { run } };
   };
   await bed.cluster('node-1');
   return {
@@ -150,6 +150,31 @@ test('a restarted agent does not repeat a step whose end no controller has copie
     const next = await call(2);
     next.resolve({});
     assert.equal(next.order.order_id, 'b');
+  }));
+
+test('a failure leaves a database unchanged only if no earlier attempt may have replaced it', () =>
+  withBed(async (bed) => {
+    const { call, order, status } = await begin(bed);
+    const { agent } = bed.run();
+    const full = new PhotonError('disk_full', 'full');
+    await order('once', { task: 'replace' });
+    (await call(1)).reject(new PhotonError('api_unreachable', 'cut'));
+    (await call(2)).reject(full);
+    await status('once', { state: 'failed', may_be_replaced: undefined });
+
+    await order('retried', { task: 'replace' });
+    (await call(3)).report({ may_be_replaced: true });
+    (await call(3)).reject(new PhotonError('engine_unreachable', 'gone'));
+    (await call(4)).report({ bytes: 5 });
+    (await call(4)).reject(full);
+    await status('retried', { state: 'failed', may_be_replaced: true });
+
+    await order('restarted', { task: 'replace' });
+    await call(5);
+    await finish(bed, agent.stop(0));
+    bed.run();
+    (await call(6)).reject(full);
+    await status('restarted', { state: 'failed', may_be_replaced: true });
   }));
 
 test('no app starts while an order to outdate its volume is open, nor on a mark whose file is damaged', () =>

@@ -42,6 +42,8 @@ interface Work {
   stop: AbortController;
   ended: Promise<void>;
   isOver: boolean;
+  /** An earlier attempt may have replaced the database of the order. */
+  mayBeReplaced?: boolean;
 }
 
 const reportEveryMs = 2000;
@@ -230,7 +232,11 @@ export class Orders implements Part {
         stored.step === step && (isFinal(stored) || sameJson(stored, status));
       const next = { node_id: nodeId, order_id: id, status };
       const stored = await report
-        .update(async (before) => (before && needsNoWrite(before.status) ? undefined : next))
+        .update(async (before) => {
+          // The first read finds a report only after a restart, and that may lack the last progress.
+          work.mayBeReplaced ??= task === 'replace' && before !== undefined;
+          return before && needsNoWrite(before.status) ? undefined : next;
+        })
         .catch(() => undefined);
       return stored?.status.step === step ? stored?.status : undefined;
     };
@@ -258,13 +264,16 @@ export class Orders implements Part {
    * Runs the step of an order, and reports its status through `set`. It retries with growing pauses unless a failure is
    * final.
    */
-  async #runWithRetries({ order, stop: { signal } }: Work, set: (status: OrderStatus) => void): Promise<void> {
+  async #runWithRetries(work: Work, set: (status: OrderStatus) => void): Promise<void> {
+    const { order } = work;
+    const { signal } = work.stop;
     let progress: Progress = {};
     const note = (state: OrderStatus['state'], next: Progress): void => {
       progress = next;
       set({
         state,
         ...next,
+        ...(work.mayBeReplaced && { may_be_replaced: true }),
         ...(next.problem !== undefined && { problem: next.problem.slice(0, maxProblemLength).toWellFormed() }),
       });
     };
@@ -289,6 +298,7 @@ export class Orders implements Part {
         const { bytes_per_s: _rate, ...kept } = progress;
         note(isRetried ? 'running' : 'failed', { ...kept, problem: error.explain() });
         if (!isRetried) return;
+        if (progress.may_be_replaced) work.mayBeReplaced = true;
       }
       await this.#options.clock.sleep(pauseMs, signal);
     }

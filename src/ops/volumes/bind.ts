@@ -24,7 +24,7 @@ import { adoptableOn, conflictsOn, dataFactsOf, mayAdopt, missingOf, whyUnusable
 import { withNewCopies } from '#plan/volumes/copies.ts';
 import { isCopyOfDatabase } from '#plan/volumes/copy-ids.ts';
 import { withDatabases } from '#plan/volumes/database-ids.ts';
-import type { SlotId } from '#plan/volumes/holds.ts';
+import type { SlotId } from '#plan/volumes/shared.ts';
 import { activeMoveOf } from '#plan/volumes/move-record.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { answerMs } from './read.ts';

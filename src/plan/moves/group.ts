@@ -9,7 +9,8 @@ import type { Assignment, Service, Volume } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { joinGroupsOf } from '#plan/placement/join-groups.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { type DataUsers, overlaps, type SlotId } from '#plan/volumes/holds.ts';
+import { type DataUsers, overlaps } from '#plan/volumes/holds.ts';
+import type { SlotId } from '#plan/volumes/shared.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 
 export interface Group extends DataUsers {

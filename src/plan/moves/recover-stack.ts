@@ -8,7 +8,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { newestWhole, type Part, partsOf, type WholeBackup } from '#plan/backups/stack-backups.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import type { SlotId } from '#plan/volumes/holds.ts';
+import type { SlotId } from '#plan/volumes/shared.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 
 const isServer = ({ services }: ClusterTables, { service }: Part): boolean =>

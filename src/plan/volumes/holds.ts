@@ -9,10 +9,9 @@ import { marker } from '#model/databases/marker.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { explainMixedData, holdsMixedData } from './move-record.ts';
-import type { Subject } from './shared.ts';
+import type { SlotId, Subject } from './shared.ts';
 import { isReplicated } from './replicated.ts';
 
-export type SlotId = Pick<Subject, 'service' | 'slot'>;
 type Restore = NonNullable<Move['restore']>;
 
 /** These slots, and all that mounts one of the volumes on the node. */

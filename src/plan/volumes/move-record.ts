@@ -6,7 +6,7 @@ import { statusOfStep } from '#model/volumes/orders.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import type { SlotId } from './holds.ts';
+import type { SlotId } from './shared.ts';
 
 export type MovePhase = NonNullable<Move['phase']>;
 type Tables = Pick<ClusterTables, 'orders'>;

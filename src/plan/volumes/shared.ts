@@ -23,6 +23,8 @@ export interface Subject {
   run: Pick<Run, 'image_volumes' | 'volumes'> | undefined;
 }
 
+export type SlotId = Pick<Subject, 'service' | 'slot'>;
+
 /**
  * `node`: the only one for the instance; `volume`: the service and slot that use its volumes there. `isOptional`:
  * another node is possible. `apart`: its volumes have data on several nodes. `unreadable`: key of an invalid volume

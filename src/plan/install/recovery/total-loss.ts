@@ -25,7 +25,7 @@ import { sqlNameOf } from '#model/databases/requests.ts';
 import { databasesOn, jobNameOf, serverOf, consumersOfDatabase } from '#plan/databases/records.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { withoutCopies } from '#plan/volumes/copies.ts';
-import type { SlotId } from '#plan/volumes/holds.ts';
+import type { SlotId } from '#plan/volumes/shared.ts';
 import type { Obstacle } from '#plan/moves/group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
 import {

@@ -77,6 +77,8 @@ export async function verifyStackBackup(
   { backup: id, stack }: { stack: string; backup?: string | undefined },
 ): Promise<{ request: string }[]> {
   const backups = await listStackBackups(context, { stack });
+  if (backups.length === 0) await requireTarget(context, `the stack ${stack} has no backups`);
+
   const backup = backups.find(({ backup_id: found, state }) => state === 'complete' && found === (id ?? found));
   if (!backup)
     throw new PhotonError('not_found', `the stack ${stack} has no complete backup${id === undefined ? '' : ` ${id}`}`, {
@@ -123,10 +125,7 @@ export async function createStackBackup(
         next: advise`Finish it, or back up each service: ${commandFor('runBackup', { slots: 'SERVICE' })}`,
       },
     );
-  if ((await readRecords(context, 'backup-target')).length === 0)
-    throw new PhotonError('not_found', `could not back up the stack ${stack}: the cluster has no backup target`, {
-      next: advise`Add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
-    });
+  await requireTarget(context, `could not back up the stack ${stack}`);
 
   const request = {
     stack,
@@ -139,4 +138,12 @@ export async function createStackBackup(
   const key = keyOf(clusterId, 'stack-backup', stack, record.backup_id);
   await commitWrite(context, { key, value: encodeRecord(record), expect: 0 });
   return runOf(record);
+}
+
+/** Throws `not_found`, with this problem and its cause, if the cluster has no backup target. */
+async function requireTarget(context: OpContext, problem: string): Promise<void> {
+  if ((await readRecords(context, 'backup-target')).length > 0) return;
+  throw new PhotonError('not_found', `${problem}: the cluster has no backup target`, {
+    next: advise`Add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
+  });
 }

@@ -44,7 +44,10 @@ async function begin(bed: Bed) {
       await bed.clock.until(() => calls.length >= number, 60_000, `call ${number}`);
       return calls[number - 1] ?? assert.fail();
     },
-    status: async (id: string, expected: Partial<NonNullable<VolumeOrder['status']>>): Promise<void> => {
+    status: async (
+      id: string,
+      expected: Partial<Record<keyof NonNullable<VolumeOrder['status']>, unknown>>,
+    ): Promise<void> => {
       const has = async (): Promise<boolean> => {
         const status: Record<string, unknown> = { ...(await bed.read<VolumeOrder>(keyOfOrder(id)))?.status };
         return Object.entries(expected).every(([field, value]) => status[field] === value);

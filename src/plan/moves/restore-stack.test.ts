@@ -218,7 +218,7 @@ test('the advice for separate backups names their time, as a later backup of a s
   const { parts } = cluster.newest();
   cluster.restore({ record: { stack: 'shop' }, parts });
   cluster.wait(60);
-  const times = parts.map(({ snapshot }) => snapshot?.at).sort();
+  const times = parts.map(({ snapshot }) => snapshot?.at ?? assert.fail()).sort();
   assert.match(cluster.advice(), new RegExp(`backup restore shop --at[ =]${times.at(-1)}`));
 });
 

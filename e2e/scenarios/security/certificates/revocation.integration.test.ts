@@ -148,7 +148,15 @@ test('without a controller, a revoked certificate is refused and reported until 
     );
   };
   await eventually(cluster, 'the condition', barred);
+
+  // A renewal needs the record of a controller, and that of the killed one expires with its lease.
+  const readControllers = async (): Promise<string[]> => [...(await readStore(cluster, 'controllers/')).records.keys()];
+  const killed = await readControllers();
   controller.start();
+  await eventually(cluster, 'the new controller', async () =>
+    (await readControllers()).some((id) => !killed.includes(id)),
+  );
+
   // A later request of the same agent shows that the controller signs again.
   const identity = held(node(1)).fingerprint;
   await ctl(...direct, 'cluster', 'cert', 'renew', 'node/node-2');

@@ -181,11 +181,24 @@ export const backupReasons = {
     'notice',
   ),
   restore_mixed: row(
-    { stack: 'text', move: 'text', backup: 'text?', backup_at: 'text?', held_deployment: 'number?', problem: 'text?' },
+    {
+      stack: 'text',
+      move: 'text',
+      backup: 'text?',
+      backup_at: 'text?',
+      held_deployment: 'number?',
+      problem: 'text?',
+      next_retry: 'number?',
+    },
     ({ problem = 'no reason is recorded', stack }) =>
       `${stack} stays stopped, because its restore may have replaced only a part of its data: ${problem}`,
-    (_, { backup, backup_at: at, held_deployment: heldDeployment, move, stack }) =>
-      advise`fix the cause, and finish the restore: ${commandFor('restoreStack', { stack, backup, at, withDeployment: heldDeployment !== undefined })}. The previous data is kept. To start the stack on mixed data instead: ${commandFor('cancelActivity', { kind: 'move', name: move })}`,
+    (_, { backup, backup_at: at, held_deployment: heldDeployment, next_retry: nextRetry, move, stack }) => {
+      const remedy =
+        nextRetry === undefined
+          ? 'fix the cause, and finish the restore'
+          : `fix the cause; the cluster retries the restore by itself (retry ${nextRetry}). To finish it now, or from another backup`;
+      return advise`${remedy}: ${commandFor('restoreStack', { stack, backup, at, withDeployment: heldDeployment !== undefined })}. The previous data is kept. To start the stack on mixed data instead: ${commandFor('cancelActivity', { kind: 'move', name: move })}`;
+    },
     'critical',
   ),
   data_not_restored: row(

@@ -1991,6 +1991,10 @@ export interface BackupRequest {
    */
   task: 'backup' | 'verify';
   /**
+   * `slot` and `snapshot` are those of this database server, and a part of a backup of the service's stack. The controller requests that verification in the place of a deployer who cannot see the server.
+   */
+  server?: DnsLabel;
+  /**
    * Absent: each slot with data.
    */
   slot?: string;
@@ -5065,6 +5069,19 @@ export interface Move {
      */
     stack?: DnsLabel;
     /**
+     * The controller has created this move, to finish a restore that has left its stack on mixed data.
+     */
+    retry?: {
+      /**
+       * The `together` of that restore.
+       */
+      of: DnsLabel;
+      /**
+       * 1 for the first retry.
+       */
+      number: number;
+    };
+    /**
      * The deployment that must not start on the restored data.
      */
     held_deployment?: number;
@@ -6530,6 +6547,12 @@ export interface ServiceRevision {
      * When the backup before the update ended. Absent once it is requested again.
      */
     backup_at?: Timestamp;
+    /**
+     * With `backup_at`: the service's stack, or else the servers, whose backup has the databases that it uses.
+     *
+     * @maxItems 200
+     */
+    databases_in?: DnsLabel[];
   };
   /**
    * The fields that the revision's digest covers.

@@ -110,7 +110,9 @@ async function startOrContinue(
   const stack = idOf('stack', input.stack);
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
-  const open = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
+  const open = movesOf(tables).flatMap(({ record }) =>
+    hasEnded(record) || yieldsTo(tables, record, stack) ? [] : record,
+  );
   const underWay = open.filter(({ restore }) => restore?.stack === stack);
   const { held_deployment: heldDeployment, run, trusted_databases: trusted = [] } = underWay[0]?.restore ?? {};
 
@@ -158,6 +160,12 @@ async function startOrContinue(
     writes.map((write) => changeOf(context, write, undefined)),
   );
   return { moves, rollsBackTo: deployment };
+}
+
+/** Checks whether a move belongs to a retry that the controller cancels for a new restore of this stack. */
+function yieldsTo(tables: ClusterTables, move: Move, stack: string): boolean {
+  const isRetry = move.restore?.retry !== undefined && move.restore.stack === stack;
+  return isRetry && movesWith(tables, move).every(({ switched_at: at }) => at === undefined);
 }
 
 function refusal(stack: string, problem: string, next: string | Advice): PhotonError {

@@ -5,9 +5,9 @@ import { count } from '#model/core/count.ts';
 import type { Move, Rebalance } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { explainMixedData } from '#plan/volumes/mixed-data.ts';
 import {
   activeMoveOf,
-  explainMixedData,
   explainMove,
   hasEnded,
   holdsMixedData,

@@ -8,6 +8,7 @@ import type { Entry } from '#model/store/entry.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { trustedNowMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { hasMixedData } from '#plan/volumes/mixed-data.ts';
 import { hasEnded } from '#plan/volumes/move-record.ts';
 import { keptByTime, minRetentionDaysOf } from './retention.ts';
 import { backupsOfOpenUpdates, rollbackBackupsOf } from './rollback-backups.ts';
@@ -59,8 +60,9 @@ export function keptRuns(tables: ClusterTables, stack: string, trustedMs: number
       ? trusted.filter((_, index) => indexes.has(index))
       : succeeded.filter(({ at }) => !isOld(at));
 
+  const isMixed = hasMixedData(tables, stack);
   const restored = [...tables.moves.values()].flatMap(({ record }) =>
-    hasEnded(record) ? [] : (record.restore?.run ?? []),
+    hasEnded(record) && !isMixed ? [] : (record.restore?.run ?? []),
   );
   const cloned = [...tables.stacks.values()].flatMap(({ record: { clone } }) =>
     clone?.awaits_data && clone.problem === undefined ? (clone.backup ?? []) : [],

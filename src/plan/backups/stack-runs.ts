@@ -10,7 +10,8 @@ import { planAction, remove, replace, writtenKeys } from '#plan/core/cluster/con
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { concerns, holdsMixedData, slotName } from '#plan/volumes/move-record.ts';
+import { hasMixedData } from '#plan/volumes/mixed-data.ts';
+import { concerns, slotName } from '#plan/volumes/move-record.ts';
 import { advancePause, deleteStrayPauses, withPause } from './pause.ts';
 import { obstacleOfPart, requestPatienceMs } from './schedule.ts';
 import {
@@ -94,10 +95,7 @@ function unsavedSlotsOf(tables: ClusterTables, run: StackBackup): string[] {
 function whyNotStarted(tables: ClusterTables, stack: string, parts: readonly Part[]): string | undefined {
   const unknown = whyPartsUnknown(tables, stack);
   if (unknown !== undefined) return unknown;
-  const isMixed = tables.moves
-    .values()
-    .some(({ record }) => record.restore?.stack === stack && holdsMixedData(tables, record));
-  if (isMixed) return 'a failed restore may have replaced only a part of its data';
+  if (hasMixedData(tables, stack)) return 'a failed restore may have replaced only a part of its data';
   if (parts.length > maxParts) return `it has more than ${maxParts} slots with data`;
   return parts.length === 0 ? 'it has no data in a volume that is backed up' : undefined;
 }

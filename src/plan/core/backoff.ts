@@ -24,6 +24,8 @@ export const actionBackoff: BackoffRule = { firstMs: 500, capMs: 30_000, factor:
 export const crashBackoff: BackoffRule = { firstMs: 1000, capMs: 300_000, factor: 2, forgetAfterMs: 600_000 };
 /** For a missing image: more frequent requests would only load the registry. */
 export const imageBackoff: BackoffRule = { firstMs: 5000, capMs: 300_000, factor: 2, forgetAfterMs: 3_600_000 };
+/** For a restore that has failed: each attempt downloads the backup again. */
+export const restoreBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
 
 /** The state of the pauses for one thing that fails. */
 export interface Backoff {

@@ -9,6 +9,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';
+import { hasMixedData } from '#plan/volumes/mixed-data.ts';
 import { advanceMove, type Step } from './advance.ts';
 import { drainData } from './drains.ts';
 import {
@@ -25,6 +26,7 @@ import {
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { outdatesBackups, recoverData } from './recover.ts';
 import { advanceRestore } from './restore.ts';
+import { retryStackRestores } from './retry-stack.ts';
 import { advanceClone, advanceRevert } from './revert.ts';
 import { isCompletedLater } from './together.ts';
 import { trustedNowMs } from '#plan/core/cluster/timers.ts';
@@ -54,6 +56,7 @@ export function planMoves(context: PlanContext): void {
       drainData(context, node, underWay);
     else if (isAbsent(node)) recoverData(context, node, underWay);
   context.moves.underWay.push(...underWay.slice(existingCount));
+  retryStackRestores(context);
 
   const moveOrders = [...orders.values()].flatMap((row) =>
     [...row.values()].filter(({ record }) => record.owner.startsWith('move/')),
@@ -106,7 +109,8 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
     return planAction(context, 'move_advance', key, 'a later restore has replaced the mixed data', [
       replace(entry, withoutHold(move)),
     ]);
-  if (joined.some((other) => holdsMixedData(tables, other))) return;
+  // The restores of a stack on mixed data show which one is retried.
+  if (move.restore && hasMixedData(tables, move.restore.stack ?? tables.services.get(service)?.record.stack)) return;
 
   const trustedMs = trustedNowMs(context.snapshot);
   const endedMs = parseTimestamp(move.ended_at ?? '') ?? 0;

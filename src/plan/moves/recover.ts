@@ -17,7 +17,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { haveFences, isFenced, isPastStop, lostSinceOf, stoppedAfterS } from '#plan/nodes/disconnect.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
-import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
+import { pauseMs, restoreBackoff } from '#plan/core/backoff.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Group, groupsOn, type Obstacle } from './group.ts';
 import { concerns, hasEnded, movesOf, movesWith, slotName } from '#plan/volumes/move-record.ts';
@@ -37,7 +37,6 @@ import { reserve } from './target.ts';
 const minSilenceMs = 10_000;
 /** Leaves time for several attempts to restore a stack. */
 const maxDelayMs = 900_000;
-const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
 
 /**
  * Returns whether the machine of a lost node responds at its address, and asks the controller to keep probing it. It
@@ -242,7 +241,7 @@ function whyNotRepeated(context: PlanContext, group: Group): string | undefined 
   const failed = earlier.filter(({ phase }) => phase === 'failed');
   const attempts = new Set(failed.map((move) => move.restore?.together ?? move.move_id)).size;
   const last = failed.at(-1);
-  const isPausing = last && nowMs < pastMs(last.ended_at, nowMs) + pauseMs(retryBackoff, attempts, 1);
+  const isPausing = last && nowMs < pastMs(last.ended_at, nowMs) + pauseMs(restoreBackoff, attempts, 1);
   return isPausing ? `the restore has failed, and is repeated: ${last.problem}` : undefined;
 }
 

@@ -7,7 +7,8 @@ import { serverNamed, shopService, StackCluster } from '#plan/backups/testing/st
 import { databaseJobOf } from '#plan/databases/records.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { createContext } from '#plan/placement/context.ts';
-import { movesOf } from '#plan/volumes/move-record.ts';
+import { movesOf, withoutHold } from '#plan/volumes/move-record.ts';
+import { requestRestore } from './restore-request.ts';
 import { requestStackRestore, type StackData } from './restore-stack.ts';
 
 class Cluster extends StackCluster {
@@ -187,7 +188,6 @@ function withMixedDatabases(): Cluster {
   const cluster = withSharedServer(shopService('web'), ['first', 'second']);
   cluster.ends = ({ database }) => (database?.name === 'app_shop_second' ? 'failed' : 'done');
   cluster.restore();
-  cluster.wait(60);
   assert.deepEqual(cluster.phases(), ['cancelled', 'failed']);
   return cluster;
 }
@@ -210,6 +210,105 @@ test('if the second database fails, the stack stays stopped until the restore th
   assert.deepEqual(cluster.running(), ['main', 'shop-web']);
   cluster.wait(3 * 86_400);
   assert.deepEqual(cluster.phases(), []);
+});
+
+/** Lets the agents end each order with `state` for the second database, and returns the databases that they load. */
+function recordLoads(cluster: Cluster, state: 'done' | 'failed'): string[] {
+  const loads: string[] = [];
+  cluster.ends = ({ database }) => {
+    if (database) loads.push(database.name);
+    return database?.name === 'app_shop_second' ? state : 'done';
+  };
+  return loads;
+}
+
+test('a restore that has left mixed data is retried with growing pauses, and replaces no database twice', () => {
+  const cluster = withMixedDatabases();
+  const failedLoads = recordLoads(cluster, 'failed');
+  for (let minute = 0; minute < 20; minute++) cluster.wait(60);
+  assert.deepEqual(failedLoads, Array(4).fill('app_shop_second'));
+  assert.deepEqual([cluster.phases().length, cluster.running()], [4, ['main']]);
+  assert.match(cluster.advice(), /retries the restore by itself/);
+
+  const loads = recordLoads(cluster, 'done');
+  cluster.wait(3600);
+  cluster.wait(60);
+  assert.deepEqual([loads, cluster.running()], [['app_shop_second'], ['main', 'shop-web']]);
+  assert.deepEqual(cluster.phases().slice(-2), ['done', 'done']);
+});
+
+test('a node that is lost between two databases finishes the restore when it returns', () => {
+  const cluster = withSharedServer(shopService('web'), ['first', 'second']);
+  cluster.ends = ({ database }) => (database?.name === 'app_shop_second' ? undefined : 'done');
+  cluster.restore();
+  cluster.wait(60);
+  const liveness = cluster.tables.liveness.get('n0') ?? assert.fail();
+  cluster.delete(liveness.key);
+  cluster.wait(60);
+  cluster.wait(7200);
+  assert.deepEqual(cluster.phases(), ['failed', 'failed']);
+
+  const loads = recordLoads(cluster, 'done');
+  cluster.put('liveness', liveness.record, 'n0');
+  for (let minute = 0; minute < 3; minute++) cluster.wait(60);
+  assert.deepEqual([loads, cluster.running()], [['app_shop_second'], ['main', 'shop-web']]);
+});
+
+/** Returns a cluster with mixed data, whose retry still downloads the volume. */
+function withOpenRetry(): Cluster {
+  const cluster = withMixedDatabases();
+  cluster.ends = ({ step }) => (step === 'prepare' ? undefined : 'done');
+  cluster.wait(60);
+  assert.deepEqual(cluster.phases(), ['cancelled', 'failed', 'copying', 'copying']);
+  return cluster;
+}
+
+test("an operator's restore replaces a retry that is under way", () => {
+  const cluster = withOpenRetry();
+  cluster.restore();
+  const loads = recordLoads(cluster, 'done');
+  cluster.wait(60);
+  assert.deepEqual(cluster.phases(), ['cancelled', 'failed', 'cancelled', 'cancelled', 'done', 'done']);
+  assert.deepEqual(
+    [loads, cluster.running()],
+    [
+      ['app_shop_first', 'app_shop_second'],
+      ['main', 'shop-web'],
+    ],
+  );
+});
+
+test('no retry replaces data that an operator has accepted', () => {
+  const cluster = withOpenRetry();
+  for (const { record: move } of movesOf(cluster.tables).slice(0, 2))
+    cluster.put('move', { ...withoutHold(move), desired: 'cancelled' }, move.service, move.move_id);
+  cluster.settle();
+  const loads = recordLoads(cluster, 'done');
+  cluster.wait(7200);
+  assert.deepEqual([loads, cluster.running()], [[], ['main', 'shop-web']]);
+});
+
+test('no retry replaces a volume that an operator has restored alone since, even days later', () => {
+  const cluster = withMixedDatabases();
+  const request = { service: 'shop-web', slot: 0, trigger: 'operator' } as const;
+  const move = requestRestore(createContext(cluster.snapshot()), request, []);
+  if ('advice' in move) assert.fail(move.problem);
+  cluster.put('move', move, move.service, move.move_id);
+
+  const loads = recordLoads(cluster, 'done');
+  for (let day = 0; day < 3; day++) cluster.wait(86_400);
+  assert.deepEqual([loads, cluster.running()], [[], ['main']]);
+});
+
+test('a restored store retries no restore, as the app may have run since', () => {
+  const cluster = withMixedDatabases();
+  const meta = cluster.tables.meta?.record ?? assert.fail();
+  const at = timestamp(cluster.nowMs);
+  cluster.put('cluster', { ...meta, restore: { backup_at: at, restored_at: at, confirmed: true } });
+  const loads = recordLoads(cluster, 'done');
+  cluster.wait(7200);
+  assert.deepEqual(loads, []);
+  assert.match(cluster.advice(), /^fix the cause, and finish the restore/);
 });
 
 test('the advice for separate backups names their time, as a later backup of a server has the mixed data', () => {
@@ -260,12 +359,13 @@ test('the stack stays stopped if its only database may be replaced, although tha
     cluster.restore();
     cluster.wait(60);
     interrupt(cluster);
-    cluster.wait(60);
+    cluster.settle();
     assert.deepEqual([cluster.phases().at(-1), cluster.running()], ['failed', ['main']]);
   }
 });
 
-test('if a move fails while another one switches, the stack stays stopped, and the restore can be repeated', () => {
+/** Returns a cluster in which one move of a restore with its deployment has switched, and the other one has failed. */
+function withMixedVolumes(): { cluster: Cluster; backup: StackData } {
   const cluster = new Cluster(services);
   cluster.deploy(1);
   cluster.backUp();
@@ -281,11 +381,25 @@ test('if a move fails while another one switches, the stack stays stopped, and t
       cluster.delete(cluster.key('volume-order', order.node_id, order.order_id));
   };
   cluster.restore(backup, true);
-  cluster.wait(60);
+  cluster.runAgents = runAgents;
   assert.deepEqual([cluster.phases(), cluster.running()], [['done', 'failed'], ['other']]);
+  return { cluster, backup };
+}
+
+test('a retry restores only the volume that has not switched, and the stack still waits for its deployment', () => {
+  const { cluster } = withMixedVolumes();
+  cluster.wait(60);
+  assert.deepEqual([cluster.phases(), cluster.running()], [['done', 'failed', 'starting'], ['other']]);
+
+  cluster.deploy(3);
+  cluster.wait(60);
+  assert.deepEqual(cluster.running(), all);
+});
+
+test('if a move fails while another one switches, the stack stays stopped, and the restore can be repeated', () => {
+  const { backup, cluster } = withMixedVolumes();
   assert.match(cluster.advice(), /backup restore shop \w+ --with-deployment/);
 
-  cluster.runAgents = runAgents;
   cluster.restore(backup, true);
   cluster.wait(60);
   cluster.deploy(3);

@@ -1,13 +1,14 @@
 // Keeps the moves of one stack's restore in step (ADR 67). Pure.
 // Guarantees: no move stops anything until all have copied, or switches until the whole stack has stopped and its
 // databases are replaced. Until data is replaced, one failure ends all. The stack starts only with all its data,
-// or else after a later restore or an operator's decision.
+// or else after a retry, a later restore or an operator's decision.
 import type { Move } from '#model/core/generated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { runningDeploymentOf } from '#plan/backups/stack-runs.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { runningUsers, servicesHeldWith } from '#plan/volumes/holds.ts';
+import { hasMixedData, isOutdatedRetry } from '#plan/volumes/mixed-data.ts';
 import { hasEnded, isBeforeSwitch, movesOf, movesWith, ordersOf, slotName } from '#plan/volumes/move-record.ts';
 
 const databasesOf = (moves: readonly Move[]) => moves.flatMap(({ restore }) => restore?.databases ?? []);
@@ -28,11 +29,14 @@ export function isPastReturn(tables: ClusterTables, move: Move): boolean {
 export function whyAbandoned(tables: ClusterTables, move: Move): string | undefined {
   const moves = movesWith(tables, move);
   if (moves.some(({ switched_at: at }) => at)) return undefined;
+  if (isOutdatedRetry(tables, move)) return withReplaced('another restore has begun', moves);
 
   const failed = moves.find(({ phase }) => phase === 'failed');
   if (failed?.restore?.databases) return failed.problem;
 
-  const isCancelled = moves.some(({ desired }) => desired === 'cancelled') && !isPastReturn(tables, move);
+  const isMixAccepted = move.restore?.retry !== undefined && !hasMixedData(tables, move.restore.stack);
+  const isUndesired = isMixAccepted || moves.some(({ desired }) => desired === 'cancelled');
+  const isCancelled = isUndesired && !isPastReturn(tables, move);
   const otherCause = moves.find(hasEnded)?.problem ?? (isCancelled ? 'an operator cancelled it' : undefined);
   const cause = failed ? `the restore of ${slotName(failed)} has failed: ${failed.problem}` : otherCause;
   return cause && withReplaced(cause, moves);

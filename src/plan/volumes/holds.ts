@@ -8,7 +8,8 @@ import { normalizePath } from '#model/core/path.ts';
 import { marker } from '#model/databases/marker.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { explainMixedData, holdsMixedData } from './move-record.ts';
+import { explainMixedData } from './mixed-data.ts';
+import { holdsMixedData } from './move-record.ts';
 import type { SlotId, Subject } from './shared.ts';
 import { isReplicated } from './replicated.ts';
 

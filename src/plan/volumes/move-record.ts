@@ -72,33 +72,6 @@ export function withoutHold(move: Move): Move {
   return { ...move, restore };
 }
 
-/** Explains why a move keeps its stack stopped on mixed data. */
-export function explainMixedData(tables: ClusterTables, move: Move): Explained {
-  const { move_id: id, problem, restore, service } = move;
-  const { held_deployment: heldDeployment, run, stack = '' } = restore ?? {};
-  return explain('restore_mixed', {
-    stack,
-    move: `${service}/${id}`,
-    backup: run?.split('/')[1],
-    // A later backup of a shared server has the mixed data.
-    backup_at: run === undefined ? newestBackupTime(tables, movesWith(tables, move)) : undefined,
-    held_deployment: heldDeployment,
-    problem,
-  });
-}
-
-/** Returns the time of the newest backup that these moves restore. */
-function newestBackupTime({ backups }: ClusterTables, moves: readonly Move[]): string | undefined {
-  const databases = moves.flatMap(({ restore }) => restore?.databases ?? []);
-  const parts = moves.flatMap(({ restore }) => restore?.parts ?? []);
-  const snapshots = parts.flatMap(({ service, slot, snapshot }) => {
-    const recorded = backups.get(service)?.get(String(slot))?.record.snapshots ?? [];
-    return recorded.filter(({ id }) => id === snapshot);
-  });
-  const times = [...databases, ...snapshots].map(({ at }) => at);
-  return times.sort().at(-1);
-}
-
 /** Returns the move of a slot that is in progress, if any. */
 export function activeMoveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId): Move | undefined {
   return movesOf(tables).find(({ record }) => !hasEnded(record) && concerns(record, slot))?.record;

@@ -1,0 +1,83 @@
+// Reads the state of a stack whose restore has failed after it may have replaced a part of the data (ADR 67). Pure.
+import type { Move } from '#model/core/generated.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { hasEnded, holdsMixedData, movesOf, movesWith } from './move-record.ts';
+
+/** Checks whether a failed restore keeps this stack stopped. */
+export function hasMixedData(tables: Pick<ClusterTables, 'moves'>, stack: string | undefined): boolean {
+  if (stack === undefined) return false;
+  return tables.moves.values().some(({ record }) => record.restore?.stack === stack && holdsMixedData(tables, record));
+}
+
+/** Returns the moves that replace data of a stack, also that of a single service. The oldest comes first. */
+function restoresOf(tables: ClusterTables, stack: string): Move[] {
+  const replacesData = ({ restore, service }: Move): boolean =>
+    !!restore && restore.as === undefined && (restore.stack ?? tables.services.get(service)?.record.stack) === stack;
+  return movesOf(tables)
+    .map(({ record }) => record)
+    .filter(replacesData);
+}
+
+/** Returns the moves of the last attempt at a stack's newest restore. Returns none if that restores a single service. */
+export function lastAttemptOf(tables: ClusterTables, stack: string): Move[] {
+  const restores = restoresOf(tables, stack);
+  const first = restores.findLast(({ restore }) => !restore?.retry);
+  const together = first?.restore?.together;
+  if (!first || together === undefined) return [];
+  return movesWith(tables, restores.findLast(({ restore }) => restore?.retry?.of === together) ?? first);
+}
+
+/** Checks whether a move belongs to a retry, and another restore has begun since the one that it continues. */
+export function isOutdatedRetry(tables: ClusterTables, move: Move): boolean {
+  const { retry, stack } = move.restore ?? {};
+  return !!retry && stack !== undefined && !lastAttemptOf(tables, stack).some(({ move_id: id }) => id === move.move_id);
+}
+
+/** Checks whether the controller retries this attempt at a restore if it fails, and leaves its stack on mixed data. */
+export function isRetried({ meta }: ClusterTables, attempt: readonly Move[]): boolean {
+  const needsOperator = ({ created_at: createdAt, desired, phase, restore, trigger }: Move): boolean => {
+    // The app may have run for a long time since the backup of the cluster.
+    const isFromRestoredStore = createdAt < (meta?.record.restore?.restored_at ?? '');
+    // `recover` starts that again by itself, if it is still safe.
+    const leavesLostNode = trigger === 'recover' && restore?.is_source_off === true && phase !== 'done';
+    return desired === 'cancelled' || isFromRestoredStore || leavesLostNode;
+  };
+  return attempt.length > 0 && !attempt.some(needsOperator);
+}
+
+/** Returns the number of the retry that follows an attempt, or its own if it is still under way. */
+export function nextRetryOf(attempt: readonly Move[]): number {
+  const number = attempt[0]?.restore?.retry?.number ?? 0;
+  return attempt.every(hasEnded) ? number + 1 : Math.max(1, number);
+}
+
+/** Explains why a move keeps its stack stopped on mixed data. */
+export function explainMixedData(tables: ClusterTables, move: Move): Explained {
+  const { move_id: id, restore, service } = move;
+  const { held_deployment: heldDeployment, run, stack = '' } = restore ?? {};
+  const attempt = lastAttemptOf(tables, stack);
+  const failedRetry = attempt.find((other) => other.restore?.retry && other.phase === 'failed');
+  return explain('restore_mixed', {
+    stack,
+    move: `${service}/${id}`,
+    backup: run?.split('/')[1],
+    // A later backup of a shared server has the mixed data.
+    backup_at: run === undefined ? newestBackupTime(tables, movesWith(tables, move)) : undefined,
+    held_deployment: heldDeployment,
+    problem: (failedRetry ?? move).problem,
+    next_retry: isRetried(tables, attempt) ? nextRetryOf(attempt) : undefined,
+  });
+}
+
+/** Returns the time of the newest backup that these moves restore. */
+function newestBackupTime({ backups }: ClusterTables, moves: readonly Move[]): string | undefined {
+  const databases = moves.flatMap(({ restore }) => restore?.databases ?? []);
+  const parts = moves.flatMap(({ restore }) => restore?.parts ?? []);
+  const snapshots = parts.flatMap(({ service, slot, snapshot }) => {
+    const recorded = backups.get(service)?.get(String(slot))?.record.snapshots ?? [];
+    return recorded.filter(({ id }) => id === snapshot);
+  });
+  const times = [...databases, ...snapshots].map(({ at }) => at);
+  return times.sort().at(-1);
+}

@@ -359,7 +359,7 @@ function verifyDueAt(
 
   const firstAt = isInFuture(context, newest.at)
     ? dueNow(context, before?.verify_due_at)
-    : firstVerificationAt(context.snapshot.tables, newest);
+    : firstVerificationAt(context.snapshot.tables, newest, before?.verify_due_at);
   // Without a schedule, each backup is verified once.
   if (!settings.verify) return newest.readable_at === undefined ? firstAt : undefined;
 
@@ -367,11 +367,21 @@ function verifyDueAt(
   return nextRun(context, before, settings.verify, verifiedAt.sort().at(-1)) ?? firstAt;
 }
 
-/** Returns when a backup is verified if no schedule decides that. */
-function firstVerificationAt({ stackBackups }: ClusterTables, { at, run = '' }: Snapshot): string {
+/**
+ * Returns when a backup is verified if no schedule decides that. A further clone does not postpone the verification that
+ * is due at `storedDueAt`.
+ */
+function firstVerificationAt(
+  { stackBackups }: ClusterTables,
+  { at, run = '' }: Snapshot,
+  storedDueAt: string | undefined,
+): string {
   const [stack = '', id = ''] = run.split('/');
   const isForClone = stackBackups.get(stack)?.get(id)?.record.trigger === 'clone';
-  return isForClone ? timestamp((parseTimestamp(at) ?? 0) + afterCloneMs) : at;
+  if (!isForClone) return at;
+
+  const afterClone = timestamp((parseTimestamp(at) ?? 0) + afterCloneMs);
+  return storedDueAt !== undefined && storedDueAt < afterClone ? storedDueAt : afterClone;
 }
 
 /**

@@ -459,3 +459,18 @@ test('the backup for a clone is verified only after the clone has had time to re
   cluster.backUp();
   assert.equal(isVerified(), true);
 });
+
+test('a clone every five minutes does not postpone the verification for ever', () => {
+  const cluster = new StackCluster();
+  cluster.put('stack', { stack: 'shop', backup: { enabled: false } }, 'shop');
+  let verifications = 0;
+  cluster.ends = ({ app, task }) => {
+    if (task === 'verify' && app?.service === 'shop-web') verifications++;
+    return 'done';
+  };
+  for (let clones = 0; clones < 6; clones++) {
+    cluster.backUp({ trigger: 'clone' });
+    cluster.wait(300);
+  }
+  assert.equal(verifications, 3);
+});

@@ -1129,7 +1129,11 @@ test('Redis needs a pause only until it has begun to send its keys', async () =>
   await server.sql(`CONFIG SET rdbcompression no rdb-key-save-delay 10000
     EVAL "for n = 1, 300 do redis.call('SET', n, string.rep('x', 10000)) end" 0`);
 
+  const delay = () => server.inside('redis-cli config get repl-diskless-sync-delay | tail -n 1');
+  assert.equal(await delay(), '5\n');
+
   const { ended, pause } = await readyForPause(redis, server);
+  assert.equal(await delay(), '0\n');
   await server.sql('SET note:before 1');
   await pause();
   await server.sql('SET note:after 1');
@@ -1140,4 +1144,5 @@ test('Redis needs a pause only until it has begun to send its keys', async () =>
     await server.inside(`strings ${dumpMount.directory}/dump | grep -oE 'note:(before|after)'`),
     'note:before\n',
   );
+  assert.equal(await delay(), '5\n');
 });

@@ -239,3 +239,13 @@ test('redis: a dump replaces the data of a running server, which keeps it throug
   await server.start();
   assert.equal(await server.query('0', 'GET item\nEXISTS later\nSELECT 3\nGET page'), 'tea\n0\nOK\nold');
 });
+
+test('redis: a dump that does not load leaves the data unchanged, and the exit code says so', async () => {
+  const server = await new Server('redis').start();
+  await server.query('0', 'SET item tea');
+  const directory = await mkdtemp(join(root, 'dump-'));
+  await writeFile(join(directory, dumpMount.file), 'damaged');
+
+  assert.equal((await server.replace(directory, 'app_cache', 'app_cache')).code, unloadedCode);
+  assert.equal(await server.query('0', 'GET item'), 'tea');
+});

@@ -7,6 +7,11 @@
 
 # Input: the directory of its data, and the name under which its present data stays.
 : "${directory:?}" "${kept:?}"
+# Input: the exit code if the server's data is certainly unchanged.
+: "${unloaded_code:?}"
+
+# If the file exists, an earlier attempt may have replaced the data.
+[ -e "$directory/$kept.rdb" ] || trap 'exit "$unloaded_code"' EXIT
 
 log_in
 status() { ask info "$1" </dev/null | grep -q "^$2"; }
@@ -47,8 +52,8 @@ is_written() { status persistence aof_rewrite_scheduled:0 && status persistence 
 release() { send 'REPLICAOF NO ONE' && send 'CONFIG SET masterauth ""'; }
 
 wait_for has_loaded_dump
-trap release EXIT
 send "CONFIG SET masterauth $password"
+trap release EXIT
 send "REPLICAOF 127.0.0.1 $second_port"
 wait_for status replication master_link_status:up
 release

@@ -148,7 +148,7 @@ export const operationCommands = {
   listBackups: ['backup list', { slots: optionalArg }],
   listBackupTargets: ['backup target list'],
   removeBackupTarget: ['backup target delete', { name: arg, force }],
-  restoreBackup: ['backup restore', { slots: arg, snapshot: optionalArg, skipDamaged: toggle('--skip-damaged'), as: option('--as'), isMachineOff: toggle('--machine-is-off') }],
+  restoreBackup: ['backup restore', { slots: arg, snapshot: optionalArg, at: option('--at'), skipDamaged: toggle('--skip-damaged'), as: option('--as'), isMachineOff: toggle('--machine-is-off') }],
   restoreRevision: ['backup restore', { slots: arg, at: option('--at'), toRevision: requiredOption('--to-revision') }],
   restoreStack: ['backup restore', { stack: arg, backup: optionalArg, at: option('--at'), withDeployment: toggle('--with-deployment'), isMachineOff: toggle('--machine-is-off') }],
   runBackup: ['backup run', { slots: arg }],

@@ -1,8 +1,25 @@
 // Reasons that are about images, their registries, and services that follow a tag.
-import { advise, commandFor } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { failure } from '#model/core/failures.ts';
 import { fact, row } from '#model/core/reason-row.ts';
+
+interface SavedDatabases {
+  at?: string | undefined;
+  servers?: readonly string[] | undefined;
+  stack?: string | undefined;
+}
+
+/** Returns a further sentence that says how to restore the databases from before a failed update, if they have a backup. */
+function adviceOnDatabases({ at, servers = [], stack }: SavedDatabases): string | Advice {
+  const condition = '. If it has migrated a database';
+  if (stack !== undefined) return advise`${condition}, restore the stack: ${commandFor('restoreStack', { stack, at })}`;
+
+  const [server, ...others] = servers;
+  if (server === undefined) return '';
+  const further = others.length > 0 ? `. The same restores ${others.join(', ')}` : '';
+  return advise`${condition}, this restores ${server} with the databases of all its apps: ${commandFor('restoreBackup', { slots: server, at })}${further}. For a single database, see docs/guides/images.md`;
+}
 
 export const imageReasons = {
   image_missing: failure(
@@ -78,20 +95,21 @@ export const imageReasons = {
     ({ problem }) => `could not follow its tag: ${problem}`,
     'fix that: the controller tries again on schedule',
   ),
+  /** `at`: the end of the backup before it. */
   update_returned: row(
-    { image: 'text' },
+    { image: 'text', at: 'text?', stack: 'text?', servers: 'texts?' },
     ({ image }) =>
       `the update to ${image} did not become ready: the service has rolled back to its previous image, and does not try this one again`,
-    ({ service }) =>
-      advise`push a fixed image. The output of the one that failed: ${commandFor('readLogs', { subjects: [service], previous: true })}`,
+    ({ service }, details) =>
+      advise`push a fixed image. The output of the one that failed: ${commandFor('readLogs', { subjects: [service], previous: true })}${adviceOnDatabases(details)}`,
   ),
   /** `at`: the end of the backup before it. */
   update_failed: row(
-    { service: 'text', image: 'text', at: 'text', previous: 'text' },
+    { service: 'text', image: 'text', at: 'text', previous: 'text', stack: 'text?', servers: 'texts?' },
     ({ image }) =>
       `the update to ${image} failed, and may have changed the data: the previous image does not start by itself`,
-    (_, { at, previous, service }) =>
-      advise`restore the data and the revision from before the update: ${commandFor('restoreRevision', { slots: service, at, toRevision: previous })}`,
+    (_, { at, previous, service, ...databases }) =>
+      advise`restore the data and the revision from before the update: ${commandFor('restoreRevision', { slots: service, at, toRevision: previous })}${adviceOnDatabases({ at, ...databases })}`,
   ),
   // Events.
   digest_unknown: fact(

@@ -1,15 +1,24 @@
-// Backs up the data of a service before `update.follow` replaces its image: with all of its stack, if it has one.
+// Backs up the data of a service before `update.follow` replaces its image: with all of its stack, if it has one,
+// and else with the servers of its databases.
 import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Service } from '#model/core/generated.ts';
+import { requestedDatabasesOf } from '#model/databases/requests.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { BackUpBeforeUpdate } from '#plan/apps/replicas/managed-service.ts';
 import { type ClusterTables, currentDeploymentStatus } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { requestBackup } from './requests.ts';
-import { backupSettingsOf, coverageOf } from './settings.ts';
+import { backupSettingsOf, coverageOf, isBackedUp } from './settings.ts';
 import { dataOf } from './slot-data.ts';
-import { hasStackBackups, mayHaveBackups, partsOf, requestStackBackup, whyIncomplete } from './stack-backups.ts';
+import {
+  hasStackBackups,
+  isProvided,
+  mayHaveBackups,
+  partsOf,
+  requestStackBackup,
+  whyIncomplete,
+} from './stack-backups.ts';
 
 type Progress = 'waits' | { at: string } | { problem: string };
 
@@ -32,19 +41,38 @@ export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revisio
     };
 
   const stack = stackToBackUp(tables, service, hasData);
-  if (stack === undefined && !hasData) return { hasData };
+  const servers = serversToBackUp(tables, service);
+  const saved = stack === undefined ? [...(hasData ? [service.name] : []), ...servers] : [stack];
+  if (saved.length === 0) return { hasData };
 
-  const progress =
-    stack === undefined
-      ? backUpSlots(context, service.name, revision, digest)
-      : backUpStack(context, stack, `${service.name}/${revision}`);
-  if (progress === 'waits') return progress;
-  if ('at' in progress) return { hasData, at: progress.at };
-  return {
-    problem: `${description} failed: ${progress.problem}`,
-    advice: `fix that, and test it: ${commandLine('runBackup', { slots: stack ?? service.name })}`,
-  };
+  const backups = saved.map((name) => ({
+    name,
+    progress:
+      stack === undefined
+        ? backUpSlots(context, name, revision, digest)
+        : backUpStack(context, name, `${service.name}/${revision}`),
+  }));
+  const times: string[] = [];
+  for (const { name, progress } of backups) {
+    if (progress === 'waits') return progress;
+    if ('problem' in progress)
+      return {
+        problem: `${description} failed${servers.includes(name) ? ` at ${name}` : ''}: ${progress.problem}`,
+        advice: `fix that, and test it: ${commandLine('runBackup', { slots: name })}`,
+      };
+    times.push(progress.at);
+  }
+
+  const hasDatabaseInStack = stack !== undefined && (!hasData || service.databases !== undefined);
+  return { hasData, at: times.sort().at(-1), databasesIn: hasDatabaseInStack ? [stack] : servers };
 };
+
+/** Returns the servers with backups that have the databases of a service outside any stack. */
+function serversToBackUp(tables: ClusterTables, service: Service): string[] {
+  if (service.stack !== undefined) return [];
+  const provided = requestedDatabasesOf(service).filter((database) => isProvided(tables, database));
+  return [...new Set(provided.map(({ server }) => server))].filter((server) => isBackedUp(tables, server)).sort();
+}
 
 /** Returns the stack of a service if its backup has the service's data, or a database that the service may use. */
 function stackToBackUp(tables: ClusterTables, { name, stack }: Service, hasData: boolean): string | undefined {

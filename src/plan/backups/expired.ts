@@ -3,13 +3,13 @@
 // for a deleted stack.
 import type { Backup, BackupTarget, ExpiredBackups } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { damagedAt, isAt, placeOf, staleIndexAt, withWork, type Work } from './damage.ts';
 import { isOwnAt } from './inherited.ts';
 import { precedesLoss } from './missing-databases.ts';
 import { isInherited, isRemote } from './repository.ts';
 import { minRetentionDaysOf, type Snapshot, sparingLastDumps, surplusSnapshots } from './retention.ts';
+import { timesOfOpenUpdates } from './rollback-backups.ts';
 import { isSpared } from './second-writer.ts';
 import { backupSettingsOf } from './settings.ts';
 import { hasInvalidStack, type Subject } from './slot-data.ts';
@@ -57,7 +57,7 @@ export function expiringWith(
 
   const backupsAtTarget = record.snapshots.filter((backup) => isOwnAt(backup, target.name));
   const retention = { keep: settings.keep, minDays: minRetentionDaysOf(target), trustedMs };
-  const surplus = surplusSnapshots(backupsAtTarget, retention, newestMs, backupBeforeUpdate(tables, record.service));
+  const surplus = surplusSnapshots(backupsAtTarget, retention, newestMs, timesOfOpenUpdates(tables, record.service));
   return surplus.flatMap((backup) => (mustStay(backup) ? [] : backup.id));
 }
 

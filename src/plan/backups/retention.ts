@@ -37,7 +37,7 @@ export const minRetentionDaysOf = ({ min_retention_days: days = 7 }: BackupTarge
 
 /**
  * Returns the backups that the retention deletes once a new one is made. `snapshots`: those of one target, newest
- * first. `neededAt`: a time that must stay restorable.
+ * first. `neededAt`: times that must stay restorable.
  *
  * A backup with `found_at` was only listed by a node; the others were recorded by a controller when they were made.
  */
@@ -45,7 +45,7 @@ export function surplusSnapshots(
   snapshots: readonly Snapshot[],
   retention: Retention,
   nowMs: number,
-  neededAt?: string,
+  neededAt: readonly string[] = [],
 ): Snapshot[] {
   const recorded = snapshots.filter((snapshot) => snapshot.found_at === undefined);
   const surplus = surplusByTime(recorded, retention, nowMs, neededAt);
@@ -60,14 +60,14 @@ export function surplusSnapshots(
 
 /**
  * Returns the snapshots (newest first) that no retention rule keeps. The rules keep the newest readable and the newest
- * verified one, the first of each of the last `minDays` days, the newest one up to `neededAt`, and the newest of each
+ * verified one, the first of each of the last `minDays` days, the newest one up to each of `neededAt`, and the newest of each
  * period that `keep` counts. They count as if a new backup were made now.
  */
 function surplusByTime(
   all: readonly Snapshot[],
   { keep, minDays, trustedMs }: Retention,
   nowMs: number,
-  neededAt?: string,
+  neededAt: readonly string[],
 ): Snapshot[] {
   const snapshots = all.filter(({ at }) => !isAhead(parseTimestamp(at) ?? 0, trustedMs));
   // Indexes refer to `times`: 0 is the new backup, and 1 is `snapshots[0]`. A search without a match gives 0.
@@ -81,8 +81,8 @@ function surplusByTime(
   const skipped = isAhead(nowMs, trustedMs) ? 1 : 0;
   for (const index of keptByTime(times.slice(skipped), keep, minDays)) keptIndexes.add(index + skipped);
 
-  if (neededAt !== undefined)
-    keptIndexes.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(neededAt) ?? 0)));
+  for (const time of neededAt)
+    keptIndexes.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(time) ?? 0)));
   return snapshots.filter((_, index) => !keptIndexes.has(index + 1));
 }
 

@@ -1,8 +1,8 @@
 // Finds the backups with which an update of a stack can be undone. Pure.
 import { keptDeployments } from '#model/stacks/deployments.ts';
-import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
+import { openUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { stackBackupsOf, type WholeBackup } from './stack-backups.ts';
+import { servicesOf, stackBackupsOf, type WholeBackup } from './stack-backups.ts';
 
 /**
  * Returns, by the number of a deployment, the newest complete backup that was taken while it ran, before another one.
@@ -25,11 +25,19 @@ export function rollbackBackupsOf(
   return found;
 }
 
-/** Returns those of a stack's backups that precede an automatic update which has neither succeeded nor been undone. */
+/** Returns those of a stack's backups that precede an automatic update, and may still be needed. */
 export function backupsOfOpenUpdates(tables: ClusterTables, backups: readonly WholeBackup[]): WholeBackup[] {
   return backups.filter(
-    ({ parts, record }) =>
+    ({ record }) =>
       record.trigger === 'update' &&
-      parts.some(({ service }) => backupBeforeUpdate(tables, service) === record.ended_at),
+      servicesOf(tables, record.stack).some(({ name }) => openUpdateOf(tables, name)?.backup_at === record.ended_at),
   );
+}
+
+/** Returns the times of a service's data that must stay restorable, for its automatic updates and those of its consumers. */
+export function timesOfOpenUpdates(tables: ClusterTables, service: string): string[] {
+  const consumers = servicesOf(tables, undefined).filter(({ databases }) =>
+    databases?.some(({ server }) => server === service),
+  );
+  return [service, ...consumers.map(({ name }) => name)].flatMap((name) => openUpdateOf(tables, name)?.backup_at ?? []);
 }

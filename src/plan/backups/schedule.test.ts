@@ -910,12 +910,9 @@ test('keep retains the newest backup of each period, and the last verified one',
     snapshots.filter((snapshot) => !surplus.includes(snapshot)).map(({ id }) => id),
     ['12-16T00', '12-15T12', '12-14T12', '12-13T12', '12-06T12', '12-06T00', '11-30T12', '10-31T12'],
   );
-  const beforeUpdate = surplusSnapshots(
-    snapshots,
-    { keep: { last: 1 }, minDays: 0, trustedMs: nowMs },
-    nowMs,
+  const beforeUpdate = surplusSnapshots(snapshots, { keep: { last: 1 }, minDays: 0, trustedMs: nowMs }, nowMs, [
     timestamp(nowMs - 30 * hourS * 1000),
-  );
+  ]);
   assert.deepEqual(
     snapshots.filter((snapshot) => !beforeUpdate.includes(snapshot)).map(({ id }) => id),
     ['12-15T00', '12-06T00'],

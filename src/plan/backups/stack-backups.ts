@@ -4,6 +4,7 @@ import type { Backup, Service, StackBackup } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { requestedDatabasesOf, sqlNameOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';
+import { secretScopeOf } from '#model/secrets/secrets.ts';
 import { firstFormatWithDeployments } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
@@ -102,13 +103,15 @@ export function mayHaveBackups(tables: ClusterTables, stack: string): boolean {
 }
 
 /** Checks whether a server has the job of a database. A deployer can name any server in its own services. */
-function isProvided(
+export function isProvided(
   tables: ClusterTables,
   { name, server, stack }: ReturnType<typeof requestedDatabasesOf>[number],
 ): boolean {
   const service = tables.services.get(server)?.record;
   if (service?.metadata?.[marker] !== 'server') return false;
-  return servicesOf(tables, service.stack).some(({ metadata }) => metadata?.[marker] === `${server}/${stack}/${name}`);
+  return servicesOf(tables, service.stack).some(
+    ({ metadata }) => metadata?.[marker] === `${server}/${secretScopeOf(stack)}/${name}`,
+  );
 }
 
 function slotsOf(tables: ClusterTables, service: Service): Part[] {

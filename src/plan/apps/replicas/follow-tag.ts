@@ -5,7 +5,7 @@
 // stays undone until the tag moves again.
 import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
-import type { ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
@@ -78,16 +78,38 @@ function failuresOf(managed: ManagedService): ReportedCondition[] {
   const { context, decision, service } = managed;
   const { followed, image_digest: image = '' } =
     context.snapshot.tables.revisions.get(service.name)?.get(decision.revision)?.record ?? {};
-  if (decision.rollout.state === 'failed' && followed?.from !== undefined && followed.backup_at !== undefined)
+  if (
+    decision.rollout.state === 'failed' &&
+    followed?.has_data &&
+    followed.from !== undefined &&
+    followed.backup_at !== undefined
+  )
     return [
       conditionOf(
-        explain('update_failed', { service: service.name, image, at: followed.backup_at, previous: followed.from }),
+        explain('update_failed', {
+          service: service.name,
+          image,
+          at: followed.backup_at,
+          previous: followed.from,
+          ...databasesOf(service, followed),
+        }),
       ),
     ];
   const newest = service.update?.follow && newestRevisionOf(managed);
-  return newest && isAbandoned(newest)
-    ? [conditionOf(explain('update_returned', { image: newest.image_digest ?? '' }))]
-    : [];
+  if (!newest || !isAbandoned(newest)) return [];
+
+  const details = { image: newest.image_digest ?? '', at: newest.followed?.backup_at };
+  return [conditionOf(explain('update_returned', { ...details, ...databasesOf(service, newest.followed) }))];
+}
+
+/** Returns the details of a reason that say which backups have the databases from before an update. */
+function databasesOf(
+  { stack }: Service,
+  followed: ServiceRevision['followed'],
+): { servers?: string[]; stack?: string } {
+  const names = followed?.databases_in;
+  if (!names) return {};
+  return stack === undefined ? { servers: names } : { stack };
 }
 
 /**
@@ -137,7 +159,7 @@ function updateTo(
   const backup = managed.backUp(context, service, revision, digest);
   if (backup === 'waits') return waits(managed);
   if ('problem' in backup) return skip(backup.problem, backup.advice);
-  const { at: backupAt, hasData } = backup;
+  const { at: backupAt, databasesIn = [], hasData } = backup;
   // The backup is too old for this update, so this check ends without one.
   if (backupAt !== undefined && nowMs - (parseTimestamp(backupAt) ?? 0) > backupLastsMs) return 'done';
   const record: ServiceRevision = {
@@ -151,7 +173,8 @@ function updateTo(
       base,
       from: decision.revision,
       ...(hasData && { has_data: true }),
-      ...(hasData && backupAt !== undefined && { backup_at: backupAt }),
+      ...(backupAt !== undefined && { backup_at: backupAt }),
+      ...(databasesIn.length > 0 && { databases_in: databasesIn }),
     },
     spec: decision.target.spec,
   };

@@ -40,14 +40,17 @@ import { awaitsCloneData } from '#plan/volumes/holds.ts';
 
 /**
  * Backs up the data of a service before it gets this revision and image. `at`: the end of the backup, if there
- * is one. `hasData`: the service has data of its own.
+ * is one. `hasData`: the service has data of its own. `databasesIn`: as in the record of the revision.
  */
 export type BackUpBeforeUpdate = (
   context: PlanContext,
   service: Service,
   revision: string,
   digest: string,
-) => 'waits' | { hasData: boolean; at?: string } | { problem: string; advice: string };
+) =>
+  | 'waits'
+  | { hasData: boolean; at?: string | undefined; databasesIn?: string[] }
+  | { problem: string; advice: string };
 
 /** The result of `observeService`. */
 export interface ManagedService extends Recording {

@@ -106,8 +106,14 @@ export function failedUpdateOf(status: ServiceStatus | undefined): Condition | u
   return status?.conditions.find(({ type }) => type === 'update_failed');
 }
 
-/** Returns when the backup before an update ended, until that update has succeeded or is undone. */
-export function backupBeforeUpdate({ revisions, statuses }: ClusterTables, service: string): string | undefined {
-  const { revision = '', state } = statuses.get(service)?.record.rollout ?? {};
-  return state === 'complete' ? undefined : revisions.get(service)?.get(revision)?.record.followed?.backup_at;
+/**
+ * Returns the automatic update of a service whose backup may still be needed: one that has neither succeeded nor been
+ * undone, or the last one, if the controller has rolled it back without its databases.
+ */
+export function openUpdateOf(tables: ClusterTables, service: string): ServiceRevision['followed'] {
+  const [last] = recordedRevisions(tables, service).sort((a, b) => (b.number ?? 0) - (a.number ?? 0));
+  if (last && isAbandoned(last)) return last.followed;
+
+  const { revision = '', state } = tables.statuses.get(service)?.record.rollout ?? {};
+  return state === 'complete' ? undefined : tables.revisions.get(service)?.get(revision)?.record.followed;
 }

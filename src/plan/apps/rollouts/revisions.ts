@@ -37,8 +37,8 @@ function updateRevision(
   // The backup and the previous revision belong to its first rollout.
   if (isRequestedAgain && stored.followed)
     next.followed = { base: stored.followed.base, ...(stored.followed.has_data && { has_data: true }) };
-  // An automatic update is rolled back only if it has not run on the data.
-  else if (state === 'rolled_back' && stored.followed?.from !== undefined)
+  // An automatic update of a service with data is rolled back only if it has not run on that.
+  else if (state === 'rolled_back' && stored.followed?.has_data && stored.followed.from !== undefined)
     next.followed = { base: stored.followed.base, from: stored.followed.from };
   const resultReason = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
   const otherReason = becomesProven ? 'its rollout is complete' : 'a secret has another version';

@@ -235,3 +235,16 @@ test("the verification of a stack's backup requests that of each part", async (t
     ['verify shop-db 00000000', 'verify shop-shop 00000001'],
   );
 });
+
+test('the part on a server that the caller cannot see is requested for a service of the stack', async (t) => {
+  const { context, put } = await start(t);
+  const backup = (await readRecord(context, 'stack-backup', ['shop', '5f0c1a2e'])) ?? assert.fail();
+  const saved = { id: '0000000a', target: 'far', at };
+  const part = { service: 'main', slot: 0, sources: ['main-data'], databases: ['shop'], saved };
+  await put('stack-backup', ['shop', '5f0c1a2e'], { ...backup, parts: [part] });
+
+  await verifyStackBackup(context, { stack: 'shop' });
+  assert.partialDeepStrictEqual(await readRecords(context, 'backup-request'), [
+    { service: 'shop-db', task: 'verify', server: 'main', slot: '0', snapshot: '0000000a' },
+  ]);
+});

@@ -118,7 +118,6 @@ export async function runBackup(
   context: OpContext,
   { slots, snapshot, task = 'backup' }: BackupRun,
 ): Promise<{ request: string }> {
-  const { clock, clusterId, random } = context;
   const selectedSlots = await slotsNamed(context, slots);
   await readValid(context, 'service', [selectedSlots.service]);
   let snapshotFields = {};
@@ -132,11 +131,18 @@ export async function runBackup(
       });
     snapshotFields = { slot: slotWithSnapshot.slot, snapshot };
   }
+  return createBackupRequest(context, { ...selectedSlots, ...snapshotFields, task });
+}
+
+/** Stores a request, and returns the name of its activity. */
+export async function createBackupRequest(
+  context: OpContext,
+  fields: Omit<BackupRequest, 'created_at' | 'request_id'>,
+): Promise<{ request: string }> {
+  const { clock, clusterId, random } = context;
   const record = validated('backup-request', {
-    ...selectedSlots,
-    ...snapshotFields,
+    ...fields,
     request_id: random.hex(8),
-    task,
     created_at: timestamp(clock.now()),
   });
   const key = keyOf(clusterId, 'backup-request', record.service, record.request_id);

@@ -20,7 +20,7 @@ import {
   whyIncomplete,
 } from '#plan/backups/stack-backups.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
-import { runBackup } from './backups.ts';
+import { createBackupRequest, runBackup } from './backups.ts';
 
 /** The backup of a stack, with the snapshots of its parts. */
 export interface ListedStackBackup extends Omit<StackBackup, 'parts'> {
@@ -85,10 +85,18 @@ export async function verifyStackBackup(
       next: advise`To list its backups: ${commandFor('listBackups', { slots: stack })}`,
     });
 
+  const services = await readRecords(context, 'service');
+  const own = services.find((service) => service.stack === backup.stack);
   return Promise.all(
-    backup.parts.map((part) =>
-      runBackup(context, { slots: slotName(part), task: 'verify', snapshot: part.snapshot?.id }),
-    ),
+    backup.parts.map(({ databases, service, slot, snapshot }) => {
+      // A deployer of the stack does not see a shared server.
+      const isHidden = databases !== undefined && !services.some(({ name }) => name === service);
+      if (!isHidden || !own || !snapshot)
+        return runBackup(context, { slots: slotName({ service, slot }), task: 'verify', snapshot: snapshot?.id });
+
+      const part = { server: service, slot: String(slot), snapshot: snapshot.id };
+      return createBackupRequest(context, { service: own.name, task: 'verify', ...part });
+    }),
   );
 }
 

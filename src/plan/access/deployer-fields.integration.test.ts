@@ -73,7 +73,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   },
   'backup-request': {
     harmless:
-      'service request_id task slot snapshot created_at results.slot results.snapshot results.problem results.warning ended_at',
+      'service request_id task server slot snapshot created_at results.slot results.snapshot results.problem results.warning ended_at',
   },
   'stack-backup': {
     // A deployer writes only these: `src/plan/backups/access.test.ts`.

@@ -20,8 +20,8 @@ import { recordsIn } from '#plan/databases/change.ts';
 type Result = NonNullable<BackupRequest['results']>[number];
 
 export function requestActivity(tables: ClusterTables, request: BackupRequest): Activity {
-  const { service, slot, task } = request;
-  const subject = slot === undefined ? service : `${service}/${slot}`;
+  const { service, server = service, slot, task } = request;
+  const subject = slot === undefined ? server : `${server}/${slot}`;
   return {
     kind: 'backup-request',
     name: `${service}/${request.request_id}`,
@@ -40,6 +40,7 @@ function requestStatus(tables: ClusterTables, request: BackupRequest): ActivityS
     const hasFailed = results.some((result) => result.problem !== undefined);
     return { state: hasFailed ? 'failed' : 'succeeded', message: describeResults(request) };
   }
+  if (request.server !== undefined) return { state: 'running', message: `waiting for ${request.server}` };
 
   const openSlot = recordsIn(tables.backups.get(service)).find(
     ({ slot }) => (requestedSlot ?? slot) === slot && !results.some((result) => result.slot === slot),

@@ -48,12 +48,14 @@ const byCreation = (a: BackupRequest, b: BackupRequest): number =>
 
 /**
  * Checks whether a request is open, applies to this slot, and has no result for it yet. A request without a slot
- * applies to all slots. The slot name of a WAL archive (`0-wal`) takes part only in verifications.
+ * applies to all slots. The slot name of a WAL archive (`0-wal`) takes part only in verifications. A request with `server`
+ * applies to no slot: `forwardVerifications` ends it.
  */
 function lacksResult(
-  { ended_at: endedAt, results = [], slot: requestedSlot, task }: BackupRequest,
+  { ended_at: endedAt, results = [], slot: requestedSlot, server, task }: BackupRequest,
   slot: string,
 ): boolean {
+  if (server !== undefined) return false;
   if (slot.endsWith(archiveSuffix) && task !== 'verify') return false;
   return endedAt === undefined && (requestedSlot ?? slot) === slot && !results.some((result) => result.slot === slot);
 }
@@ -117,7 +119,7 @@ export function endRequests(context: PlanContext, slots: readonly Slot[]): void 
       }
 
       const awaitsResult = slotsByService.get(service)?.some(({ slot }) => lacksResult(record, slot));
-      if (!awaitsResult && !written.has(key)) {
+      if (!awaitsResult && record.server === undefined && !written.has(key)) {
         const problem = `it has no data in a volume that is backed up. To add a bind mount: ${commandLine('includeInBackups', { name: 'PATH' })}`;
         const results = record.results ?? [{ problem }];
         planAction(context, 'backup_request', key, 'it has ended', [

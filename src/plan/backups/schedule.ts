@@ -17,6 +17,7 @@ import { verifiedSlotOf } from './archives.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
 import { awaitsMaintenance, isDamaged, placeOf, staleIndexAt } from './damage.ts';
 import { expiringWith } from './expired.ts';
+import { forwardVerifications } from './forwarded.ts';
 import { dueForDeletion, isFrequent, maxFrequentPauseMs, verifiesBeside } from './frequent.ts';
 import { withOwnRepository } from './inherited.ts';
 import { type Snapshot, withLastOf } from './retention.ts';
@@ -85,6 +86,7 @@ export function planBackups(context: PlanContext): void {
 
   const archives = entriesOf(tables.archives).flatMap(({ record }) => verifiedSlotOf(record) ?? []);
   endRequests(context, [...[...subjects.values()].map(({ volume }) => volume), ...archives]);
+  forwardVerifications(context);
   planPrunes(context, unchanged);
   deleteStrayOrders(context);
 }

@@ -398,3 +398,49 @@ test('if the grant of its server is revoked, a stalled upgrade loses the grants 
     assert.deepEqual(grantsIn(cluster), []);
   }
 });
+
+test('a stalled upgrade loses the grants of its jobs when an operator cancels it, or after a day', async (t) => {
+  const { request, toModel } = await withServer(t, bound, '/srv/pgdata', '--later-revisions');
+  await request();
+
+  for (const isCancelled of [true, false]) {
+    const cluster = await toModel();
+    cluster.endsWith = () => undefined;
+    cluster.settle();
+    cluster.putText(cluster.key('service', 'shop-db'), '{}');
+    cluster.pass(3600);
+    cluster.settle();
+    assert.equal(grantsIn(cluster).length, 2);
+
+    if (isCancelled) cluster.put('database-change', { ...changeIn(cluster), cancelled: true }, 'shop-db');
+    else cluster.pass(86_400);
+    cluster.settle();
+    assert.deepEqual(
+      grantsIn(cluster).map(({ service }) => service),
+      ['shop-db'],
+    );
+  }
+});
+
+test('an invalid record with the name of another job does not stall an upgrade', async (t) => {
+  const { request, toModel } = await withServer(t, bound, '/srv/pgdata');
+  await request();
+  const cluster = await toModel();
+  for (const name of ['shop-db-dump-abcdef', 'shop-db-x-0123456789ab'])
+    cluster.putText(cluster.key('service', name), '{}');
+  cluster.settle();
+  assert.equal(changeIn(cluster).outcome, 'done');
+});
+
+test('if its registry does not respond, a server whose grant names a digest is not upgraded', async (t) => {
+  const { context, request } = await withServer(t, published, 'shop_data');
+  const [grant = assert.fail()] = await readRecords(context, 'grant');
+  await putAs(context, keyOf('demo', 'grant', 'shop-db'), {
+    ...grant,
+    image: `localhost/postgres@sha256:${'a'.repeat(64)}`,
+  });
+  context.openSecrets = memorySecrets(context, () => ({ problem: 'timed out' }));
+
+  await assert.rejects(request('example.com/postgres:18'), /timed out; nothing was written/);
+  assert.deepEqual(await readRecords(context, 'database-change'), []);
+});

@@ -76,7 +76,7 @@ async function writesOf(
   const subjects = [...(needsNewTerms ? [subjectOf(context, upgraded, stored)] : []), ...jobs.map(grantSubject)];
   const consent = { confirmed, laterRevisions: grant?.later_revisions === true };
   const grants = await confirmedGrants(context, subjects, consent);
-  const image = needsNewTerms && grants.length > 0 ? await askForDigest(context, upgraded) : undefined;
+  const image = needsNewTerms && grants.length > 0 ? await askForDigest(context, upgraded, isPinned) : undefined;
   const images = new Map([
     [dump.name, dump === upgrade.dump ? undefined : grant?.image],
     [upgrade.load.name, image],
@@ -94,10 +94,10 @@ async function writesOf(
 }
 
 /**
- * Returns what the tag of a stack's server names now; undefined if no registry responds. Throws `invalid_argument` if
- * the lookup is refused.
+ * Returns what the tag of a stack's server names now; undefined if no registry has it, as for an image on the nodes.
+ * Throws `invalid_argument` if the lookup is refused, or gives no digest although the present grant has one (`isPinned`).
  */
-async function askForDigest(context: SecretsContext, server: Service): Promise<string | undefined> {
+async function askForDigest(context: SecretsContext, server: Service, isPinned: boolean): Promise<string | undefined> {
   const { name: service, stack } = server;
   const image = registryTagOf(server);
   if (image === undefined || stack === undefined) return undefined;
@@ -107,6 +107,11 @@ async function askForDigest(context: SecretsContext, server: Service): Promise<s
     throw new PhotonError('invalid_argument', `could not look up ${image}: ${answer.refusal}; nothing was written`, {
       where: `service/${service}`,
       next: answer.advice,
+    });
+  if (answer && 'problem' in answer && isPinned)
+    throw new PhotonError('invalid_argument', `could not look up ${image}: ${answer.problem}; nothing was written`, {
+      where: `service/${service}`,
+      next: 'Try again when the registry responds, or name the image with its digest',
     });
   return answer && 'digest' in answer ? answer.digest : undefined;
 }

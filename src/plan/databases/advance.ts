@@ -3,11 +3,11 @@
 // records of the stacks that it names, which the API has compared with the roles of its writer. Only a revocation
 // continues while the server or one of its jobs is invalid.
 import type { Entry } from '#model/store/entry.ts';
-import type { DatabaseChange } from '#model/core/generated.ts';
+import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { holdsGrants } from '#model/databases/marker.ts';
+import { holdsGrants, isUpgradeJobName } from '#model/databases/marker.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -32,7 +32,7 @@ export function advanceDatabaseChanges(context: PlanContext): void {
     // This comes first, because a deployer can stall each other step.
     const revocation = revocationWrites(context, entry.record);
     if (revocation.length > 0) {
-      planAction(context, 'database_advance', entry.key, 'the grant of its server was revoked', revocation);
+      planAction(context, 'database_advance', entry.key, 'the grants of its jobs end early', revocation);
       continue;
     }
 
@@ -80,7 +80,7 @@ function nextStep(context: PlanContext, change: DatabaseChange): Step {
   if (!server) return { ...noServer, writes: lastWrites(context, entry.record, change) };
 
   const invalidName = [...invalid.services.keys(), ...invalid.partsOf.keys()].find(
-    (candidate) => candidate === name || isJobOf(candidate, change),
+    (candidate) => candidate === name || isJobOf(candidate, change, entry.record),
   );
   if (invalidName !== undefined)
     return { change: { ...change, message: `a record of ${invalidName} is invalid: fix it to continue` } };
@@ -90,9 +90,15 @@ function nextStep(context: PlanContext, change: DatabaseChange): Step {
   return rotation ? nextOfRotation(context, change, rotation, server) : ending(change, 'its record names no work');
 }
 
-/** Returns whether a name has the form of a job of the server. An invalid record shows no more than its name. */
-function isJobOf(name: string, { service }: DatabaseChange): boolean {
-  return name.startsWith(`${service}-`) && /-((dump|load)-[0-9a-f]+|[0-9a-f]{12})$/.test(name);
+/**
+ * Returns whether a name may be that of a job that a change needs. An invalid record shows no more than its name. An
+ * upgrade needs only its own two jobs, which the server names if the record of an earlier request was deleted.
+ */
+function isJobOf(name: string, { request_id: id, service, upgrade }: DatabaseChange, { after = [] }: Service): boolean {
+  if (!upgrade) return name.startsWith(`${service}-`) && /-((dump|load)-[0-9a-f]+|[0-9a-f]{12})$/.test(name);
+
+  const load = `${service}-load-${name.split('-').at(-1)}`;
+  return isUpgradeJobName(name, service) && (name.endsWith(`-${id}`) || after.includes(load));
 }
 
 /** Returns the step, or a failure if it would write an invalid record. */

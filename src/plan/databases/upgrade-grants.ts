@@ -6,10 +6,12 @@ import { holdsGrants, isUpgradeJobName, marker } from '#model/databases/marker.t
 import type { Entry } from '#model/store/entry.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import { isGrantedAsItIs, requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { recordsIn } from './change.ts';
+import { rolloutS } from './upgrade.ts';
 
 function covers({ reserved }: PlanContext, grant: Grant | undefined, server: Service): boolean {
   return requestGap(grant, server, workloadOfService(server, reserved)) === undefined;
@@ -63,11 +65,17 @@ function removeJobs(context: PlanContext, change: DatabaseChange): RecordWrite[]
   return [...jobsOfUpgrades(context, change), ...grantsOfJobs(context, change)].map(remove);
 }
 
-/** Returns the writes that delete the grants of an upgrade's jobs, if an operator has revoked that of the server. */
+/**
+ * Returns the writes that delete the grants of an upgrade's jobs before its end, which a deployer can delay: if an
+ * operator has cancelled it or revoked the grant of the server, or if its jobs have had their time.
+ */
 export function revocationWrites(context: PlanContext, change: DatabaseChange): RecordWrite[] {
   const { grants, invalid } = context.snapshot.tables;
   const isRevoked = !grants.has(change.service) && !invalid.has(context.key('grant', change.service));
-  return holdsGrants(change) && isRevoked ? grantsOfJobs(context, change).map(remove) : [];
+  if (!holdsGrants(change)) return [];
+
+  const isOverdue = context.snapshot.nowMs >= (timeoutStartMs(context, change.since) ?? 0) + 1000 * rolloutS;
+  return isRevoked || isOverdue || change.cancelled ? grantsOfJobs(context, change).map(remove) : [];
 }
 
 /**

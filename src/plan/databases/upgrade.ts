@@ -15,7 +15,7 @@ import { replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 import { withoutUndefined } from '#model/core/json.ts';
 
 /** The longest deadline of a rollout, after which the upgrade would fail. The jobs end before it. */
-const rolloutS = 86_400;
+export const rolloutS = 86_400;
 const jobS = 40_000;
 
 /** The server during an upgrade, and its jobs. */

@@ -248,3 +248,16 @@ test('the part on a server that the caller cannot see is requested for a service
     { service: 'shop-db', task: 'verify', server: 'main', slot: '0', snapshot: '0000000a' },
   ]);
 });
+
+test("the controller's retry keeps an operator from another restore only after its switch", async (t) => {
+  const { context, put } = await start(t);
+  const restore = { parts: [], stack: 'shop', together: 'second', retry: { of: 'first', number: 1 } };
+  const slot = { service: 'shop-db', slot: 0, from: 'a', to: 'a' };
+  const move = { ...slot, move_id: 'retry', trigger: 'operator', created_at: at, restore };
+
+  await put('move', ['shop-db', 'retry'], { ...move, phase: 'copying' });
+  await expect(run(context, ['backup', 'restore', 'shop']), 2, /stops the stack shop/);
+
+  await put('move', ['shop-db', 'retry'], { ...move, phase: 'starting', switched_at: at });
+  await assert.rejects(collect(restoreStack(context, { stack: 'shop' })), /another restore of it is under way/);
+});

@@ -16,7 +16,7 @@ import { clusterPrefix, keyOf, leaderKey, prefixOf } from '#model/core/keys.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import { gitSecret } from '#model/secrets/secrets.ts';
 import * as ops from '#ops/index.ts';
-import { putText } from '#ops/stacks/commit.ts';
+import { putCommitNotes, putText } from '#ops/stacks/commit.ts';
 import type { ConnectInput } from '#ops/stacks/following.ts';
 import { readHistory } from '#ops/stacks/record.ts';
 import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
@@ -527,6 +527,9 @@ test("each earlier failed commit leads to its build log or its notes, which only
   await assert.rejects(ops.commitNotes(viewer, first ?? assert.fail()), { code: 'api_denied' });
   const headers = await api.token([{ role: 'viewer' }, { role: 'deployer', stack: 'blog' }]);
   assert.equal((await api.call('buildLog', { stack, commit: ids[0], failed: true }, { headers })).status, 403);
+
+  for (let count = 1; count <= 10; count++) await putCommitNotes(admin, stack, [`note ${count}`]);
+  await assert.rejects(ops.commitNotes(admin, first ?? assert.fail()), { message: /details .* are no longer kept/ });
 });
 
 test("the duration of a commit's deployment includes its build, even if another leader has continued that", async (t) => {

@@ -1,6 +1,7 @@
 // Deploys one commit of the repository that a stack follows, for the controller and for an operator's approval.
 import { withRoutes } from '#compose/added-routes.ts';
 import { type GeneratedApp, isWebApp } from '#compose/generate/app.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { DeploymentOrigin, GitSource, Stack } from '#model/core/generated.ts';
 import { gitSecret, type SecretId } from '#model/secrets/secrets.ts';
 import type { GitRemote } from '#model/stacks/git.ts';
@@ -46,9 +47,15 @@ export async function commitNotes(
 ): Promise<string[]> {
   version ??= (await readRecord(context, 'stack-status', [stack]))?.attempt?.notes_version;
   if (version === undefined) return [];
-  return String(
-    (await withSecrets(context, (secrets) => secrets.read(gitSecret(stack, 'notes'), version))).value,
-  ).split('\n');
+  try {
+    const { value } = await withSecrets(context, (secrets) => secrets.read(gitSecret(stack, 'notes'), version));
+    return String(value).split('\n');
+  } catch (thrown) {
+    if (!(thrown instanceof PhotonError) || thrown.code !== 'not_found') throw thrown;
+    throw new PhotonError('not_found', 'the details of this commit are no longer kept, as newer ones replaced them', {
+      where: `stack/${stack}`,
+    });
+  }
 }
 
 export interface CommitInput extends Consent {

@@ -4,6 +4,9 @@ import { stackProject } from '#cli/testing/stack-project.ts';
 import { expect, run } from '#cli/testing/users.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { verifyStackBackup } from '#ops/backups/stacks.ts';
+import { cancelActivity } from '#ops/activities/cancel.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { hasMixedData } from '#plan/volumes/mixed-data.ts';
 import { restoreStack } from '#ops/stacks/restore.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { putAlive } from '#ops/testing/agents.ts';
@@ -260,4 +263,19 @@ test("the controller's retry keeps an operator from another restore only after i
 
   await put('move', ['shop-db', 'retry'], { ...move, phase: 'starting', switched_at: at });
   await assert.rejects(collect(restoreStack(context, { stack: 'shop' })), /another restore of it is under way/);
+});
+
+test('cancelling the failed restore of a slot accepts the mixed data, even after a retry', async (t) => {
+  const { context, put } = await start(t);
+  const slot = { service: 'shop-db', slot: 0, from: 'a', to: 'a' };
+  const move = { ...slot, trigger: 'operator', created_at: at, phase: 'failed' };
+  const restore = { parts: [], stack: 'shop', holds: true };
+  const databases = [{ server: 'main', name: 'web', snapshot: '0000000a', at, request_id: 'abcdef' }];
+  const first = { ...restore, together: 'first', databases };
+  const retry = { ...restore, together: 'second', retry: { of: 'first', number: 1 } };
+  await put('move', ['shop-db', 'first'], { ...move, move_id: 'first', restore: first });
+  await put('move', ['shop-db', 'retry'], { ...move, move_id: 'retry', restore: retry });
+
+  await cancelActivity(context, { kind: 'move', name: 'shop-db/0' });
+  assert.equal(hasMixedData((await readSnapshot(context)).snapshot.tables, 'shop'), false);
 });

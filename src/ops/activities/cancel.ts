@@ -14,7 +14,8 @@ import { rebootId } from '#plan/activities/reboot.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { movesNamed } from '#plan/moves/named.ts';
 import { isPastReturn } from '#plan/moves/together.ts';
-import { holdsMixedData, isBeforeSwitch, movesOf, slotName, withoutHold } from '#plan/volumes/move-record.ts';
+import { hasMixedData } from '#plan/volumes/mixed-data.ts';
+import { hasEnded, holdsMixedData, isBeforeSwitch, movesOf, slotName, withoutHold } from '#plan/volumes/move-record.ts';
 import { isOpen } from '#plan/volumes/rebalance-step.ts';
 import { whyNotCancelled } from './access.ts';
 
@@ -83,7 +84,10 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
       next: 'Wait for its end. The previous data is kept',
     });
 
-  if (holdsMixedData(tables, move)) return acceptMixedData(context, tables, move);
+  // The name of a slot means its last move, which may be a retry of the one that holds the stack.
+  const isFailedRetry = move.restore?.retry !== undefined && hasEnded(move) && move.phase !== 'done';
+  if (holdsMixedData(tables, move) || (isFailedRetry && hasMixedData(tables, move.restore?.stack)))
+    return acceptMixedData(context, tables, move);
 
   return changeRecord(context, 'move', [move.service, move.move_id], (record) => {
     // A move that only copies a volume ends without a switch, and is then left unchanged.

@@ -5082,6 +5082,10 @@ export interface Move {
       number: number;
     };
     /**
+     * The data or its consumers have changed since this restore left its stack on mixed data, so the controller does not retry it.
+     */
+    is_outdated?: boolean;
+    /**
      * The deployment that must not start on the restored data.
      */
     held_deployment?: number;

@@ -143,10 +143,10 @@ test('with its deployment, the restored stack stays stopped until another deploy
 });
 
 /** Returns a cluster in which `shop-web` and another stack have a database on the server `main`. */
-function withSharedServer(web: Service, names = ['web']): Cluster {
+function withSharedServer(web: Service, names = ['web'], more: Service[] = []): Cluster {
   const databases = names.map((name) => ({ server: 'main', name, env: name.toUpperCase() }));
   const server = serverNamed('main');
-  const cluster = new Cluster([server.service, { ...web, databases }]);
+  const cluster = new Cluster([server.service, { ...web, databases }, ...more]);
   for (const stack of ['shop', 'blog'])
     for (const name of names) cluster.put('service', databaseJobOf(server, { server: 'main', stack, name }));
   cluster.backUp();
@@ -298,6 +298,71 @@ test('no retry replaces a volume that an operator has restored alone since, even
   const loads = recordLoads(cluster, 'done');
   for (let day = 0; day < 3; day++) cluster.wait(86_400);
   assert.deepEqual([loads, cluster.running()], [[], ['main']]);
+});
+
+test('no retry replaces a database whose server an operator has restored since, even days later', () => {
+  const cluster = withMixedDatabases();
+  const request = { service: 'main', slot: 0, trigger: 'operator' } as const;
+  const move = requestRestore(createContext(cluster.snapshot()), request, []);
+  if ('advice' in move) assert.fail(move.problem);
+  cluster.put('move', move, move.service, move.move_id);
+
+  const loads = recordLoads(cluster, 'done');
+  for (let day = 0; day < 3; day++) cluster.wait(86_400);
+  assert.deepEqual([loads, cluster.running()], [[], ['main']]);
+  assert.match(cluster.advice(), /^fix the cause, and finish the restore/);
+});
+
+test("the restore of a database to a point in time ends the retries, unless it is another stack's", () => {
+  const loadsAfterRestoreOf = (database: string): string[] => {
+    const cluster = withOpenRetry();
+    const at = timestamp(cluster.nowMs);
+    const change = { service: 'main', request_id: 'abcdef', since: at, outcome: 'done' } as const;
+    cluster.put('database-change', { ...change, restore: { at, database } }, 'main');
+    cluster.settle();
+    // A server has only the record of its last change.
+    cluster.delete(cluster.key('database-change', 'main'));
+
+    const loads = recordLoads(cluster, 'done');
+    cluster.wait(7200);
+    return loads;
+  };
+  assert.deepEqual(loadsAfterRestoreOf('app_shop_second'), []);
+  assert.deepEqual(loadsAfterRestoreOf('app_blog_second'), ['app_shop_second']);
+});
+
+test("no retry replaces the stack's own server once another stack has a database on it", () => {
+  const server = serverNamed('shop-main', 'shop');
+  const cluster = withSharedServer(shopService('web'), ['first', 'second'], [server.service]);
+  recordLoads(cluster, 'failed');
+  assert.ok(cluster.restore().some(({ service }) => service === 'shop-main'));
+  cluster.put('service', databaseJobOf(server, { server: 'shop-main', stack: 'blog', name: 'web' }));
+
+  recordLoads(cluster, 'done');
+  cluster.wait(7200);
+  assert.deepEqual(cluster.phases(), ['cancelled', 'cancelled', 'failed']);
+});
+
+test('no retry restores a volume that its service no longer uses, as the app would start on the other one', () => {
+  const cluster = withMixedDatabases();
+  const web = cluster.tables.services.get('shop-web')?.record ?? assert.fail();
+  cluster.put('service', { ...web, run: shopService('other').run ?? assert.fail() });
+
+  recordLoads(cluster, 'done');
+  cluster.wait(7200);
+  assert.deepEqual([cluster.phases(), cluster.running()], [['cancelled', 'failed'], ['main']]);
+});
+
+test('a service that was created again gets no retry, and the advice promises none', () => {
+  const cluster = withMixedDatabases();
+  const web = cluster.tables.services.get('shop-web') ?? assert.fail();
+  cluster.delete(web.key);
+  cluster.put('service', web.record);
+
+  const loads = recordLoads(cluster, 'done');
+  cluster.wait(7200);
+  assert.deepEqual(loads, []);
+  assert.match(cluster.advice(), /^fix the cause, and finish the restore/);
 });
 
 test('a restored store retries no restore, as the app may have run since', () => {

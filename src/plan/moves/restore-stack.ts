@@ -76,12 +76,16 @@ export function requestStackRestore(
 }
 
 /** Checks whether a restore replaces all data of a part: its service is still the stack's, and serves no other stack. */
-function isReplaced({ services }: ClusterTables, stack: string, { service }: SavedPart): boolean {
-  const hasForeignDatabase = services.values().some(({ record }) => {
+function isReplaced(tables: ClusterTables, stack: string, { service }: SavedPart): boolean {
+  return tables.services.get(service)?.record.stack === stack && !hasForeignDatabase(tables, stack, service);
+}
+
+/** Checks whether a stack's own server has a database of another stack, or of a service outside any stack. */
+export function hasForeignDatabase({ services }: ClusterTables, stack: string, service: string): boolean {
+  return services.values().some(({ record }) => {
     const [server, scope] = record.metadata?.[marker]?.split('/') ?? [];
     return record.stack === stack && server === service && scope !== undefined && scope !== stack;
   });
-  return services.get(service)?.record.stack === stack && !hasForeignDatabase;
 }
 
 function chosenOf(tables: ClusterTables, part: SavedPart, withDeployment: boolean | undefined): ChosenBackup[] {

@@ -1,16 +1,29 @@
 // Finishes the restore of a stack that has failed after it may have replaced a part of the data (ADR 67). Pure.
 // Guarantees: a retry restores the same backups with the same rights, and only what is not in place yet. Only the newest
-// restore of a stack is retried, and only while the stack is stopped on mixed data.
+// restore of a stack is retried, only while the stack is stopped on mixed data, and not over data that has changed since.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Move } from '#model/core/generated.ts';
 import { withoutUndefined } from '#model/core/json.ts';
+import { sqlNameOf } from '#model/databases/requests.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { usedSourcesOf } from '#plan/backups/slot-data.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { pastMs } from '#model/core/time.ts';
 import { pauseMs, restoreBackoff } from '#plan/core/backoff.ts';
-import { planAction, remove } from '#plan/core/cluster/context.ts';
+import { planAction, remove, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { explainMixedData, isRetried, lastAttemptOf, nextRetryOf } from '#plan/volumes/mixed-data.ts';
-import { concerns, hasEnded, holdsMixedData, movesOf, newMove } from '#plan/volumes/move-record.ts';
-import type { Restore } from './restore-request.ts';
+import { explainMixedData, isRetried, lastAttemptOf, newestRestoreOf, nextRetryOf } from '#plan/volumes/mixed-data.ts';
+import {
+  concerns,
+  hasEnded,
+  holdsMixedData,
+  movesOf,
+  movesWith,
+  newMove,
+  usesOldCopy,
+} from '#plan/volumes/move-record.ts';
+import type { Restore, RestorePart } from './restore-request.ts';
+import { hasForeignDatabase } from './restore-stack.ts';
 
 type Database = NonNullable<Restore['databases']>[number];
 
@@ -20,9 +33,17 @@ export function retryStackRestores(context: PlanContext): void {
   const holding = movesOf(tables).filter(({ record }) => holdsMixedData(tables, record));
   for (const [stack, [holder]] of Map.groupBy(holding, ({ record }) => record.restore?.stack ?? '')) {
     const attempt = lastAttemptOf(tables, stack);
-    if (!holder || !isRetried(tables, attempt) || !attempt.every(hasEnded)) continue;
+    const newest = newestRestoreOf(tables, stack);
+    const requested = movesOf(tables).find(({ record }) => record === newest);
+    if (!holder || !requested || !isRetried(tables, attempt)) continue;
+
     const unfinished = attempt.filter(({ phase }) => phase !== 'done');
-    if (unfinished.length === 0 || !unfinished.every((move) => mayStart(context, move))) continue;
+    if (unfinished.length === 0) continue;
+    if (isRestoredOtherwise(tables, stack, requested) || unfinished.some((move) => isUnfit(tables, move, requested))) {
+      markOutdated(context, requested);
+      continue;
+    }
+    if (!attempt.every(hasEnded) || !unfinished.every((move) => mayStart(context, move))) continue;
 
     const failures = nextRetryOf(attempt);
     const endedMs = Math.max(...attempt.map(({ ended_at: at }) => pastMs(at, nowMs)));
@@ -32,14 +53,65 @@ export function retryStackRestores(context: PlanContext): void {
   }
 }
 
-/** Checks whether the retry of a move could start now. A service that was created after the move only has the same name. */
-function mayStart({ key, moves, nodes, snapshot: { tables } }: PlanContext, move: Move): boolean {
-  const requestedAt = tables.moves.get(key('move', move.service, move.move_id))?.createRevision ?? 0;
-  const isSameService = (tables.services.get(move.service)?.createRevision ?? Infinity) < requestedAt;
+/** Checks whether a server or a database of a stack's restore has got other data since its request. */
+function isRestoredOtherwise(tables: ClusterTables, stack: string, { createRevision, record }: Entry<Move>): boolean {
+  const moves = movesWith(tables, record);
+  const databases = moves.flatMap(({ restore }) => restore?.databases ?? []);
+  const ownServices = moves.flatMap(({ restore }) => restore?.parts ?? []).map(({ service }) => service);
+  const services = new Set([...ownServices, ...databases.map(({ server }) => server)]);
+
+  const replacesData = (move: Move): boolean =>
+    move.restore ? move.restore.as === undefined && move.restore.stack !== stack : usesOldCopy(move);
+  const later = movesOf(tables).filter((entry) => entry.createRevision > createRevision);
+  if (later.some(({ record: move }) => services.has(move.service) && replacesData(move))) return true;
+
+  return services.values().some((service) => {
+    const change = tables.databaseChanges.get(service);
+    const { database, snapshot } = change?.record.restore ?? {};
+    // The changes of the stack's restore name a snapshot.
+    if (!change || change.modRevision < createRevision || database === undefined || snapshot !== undefined)
+      return false;
+    return ownServices.includes(service) || databases.some(({ name }) => sqlNameOf({ stack, name }) === database);
+  });
+}
+
+/**
+ * Checks whether a move no longer fits its services: one was created after the request, and only has the same name, or
+ * it uses other volumes, or it has got a database of another stack.
+ */
+function isUnfit(tables: ClusterTables, { restore, service: name }: Move, requested: Entry<Move>): boolean {
+  const { parts = [], stack = '' } = restore ?? {};
+  const usesOtherVolumes = ({ revision, service, slot, sources }: RestorePart): boolean => {
+    const current = tables.services.get(service)?.record;
+    const volume = tables.volumes.get(service)?.get(String(slot))?.record;
+    // With `revision`, the stack rolls back to the volumes of the backup.
+    if (!current || !volume || revision !== undefined) return false;
+    return usedSourcesOf({ ...volume, sources }, current).length < sources.length;
+  };
+
+  const isNewService = (tables.services.get(name)?.createRevision ?? 0) > requested.createRevision;
+  return (
+    isNewService || parts.some((part) => usesOtherVolumes(part) || hasForeignDatabase(tables, stack, part.service))
+  );
+}
+
+/** Ends the retries of a restore. The records that show the cause may be deleted, or replaced. */
+function markOutdated(context: PlanContext, entry: Entry<Move>): void {
+  const { key, record: move } = entry;
+  if (writtenKeys(context).has(key)) return;
+
+  const restore = { parts: [], ...move.restore, is_outdated: true };
+  planAction(context, 'move_advance', key, 'its data has changed, so it is not retried', [
+    replace(entry, { ...move, restore }),
+  ]);
+}
+
+/** Checks whether the retry of a move could start now. */
+function mayStart({ moves, nodes, snapshot: { tables } }: PlanContext, move: Move): boolean {
   const hasRival = moves.underWay.some(
     (other) => other.restore?.stack === move.restore?.stack || concerns(other, move),
   );
-  return isSameService && !hasRival && nodes.get(move.to).health === 'alive';
+  return tables.services.has(move.service) && !hasRival && nodes.get(move.to).health === 'alive';
 }
 
 /** Plans the transaction that creates a move for each unfinished one of an attempt. */

@@ -29,7 +29,7 @@ export function isPastReturn(tables: ClusterTables, move: Move): boolean {
 export function whyAbandoned(tables: ClusterTables, move: Move): string | undefined {
   const moves = movesWith(tables, move);
   if (moves.some(({ switched_at: at }) => at)) return undefined;
-  if (isOutdatedRetry(tables, move)) return withReplaced('another restore has begun', moves);
+  if (isOutdatedRetry(tables, move)) return withReplaced('another restore has begun, or the data has changed', moves);
 
   const failed = moves.find(({ phase }) => phase === 'failed');
   if (failed?.restore?.databases) return failed.problem;

@@ -19,16 +19,24 @@ function restoresOf(tables: ClusterTables, stack: string): Move[] {
     .filter(replacesData);
 }
 
-/** Returns the moves of the last attempt at a stack's newest restore. Returns none if that restores a single service. */
-export function lastAttemptOf(tables: ClusterTables, stack: string): Move[] {
-  const restores = restoresOf(tables, stack);
-  const first = restores.findLast(({ restore }) => !restore?.retry);
-  const together = first?.restore?.together;
-  if (!first || together === undefined) return [];
-  return movesWith(tables, restores.findLast(({ restore }) => restore?.retry?.of === together) ?? first);
+/** Returns the last move that replaces data of a stack, and is no retry. */
+export function newestRestoreOf(tables: ClusterTables, stack: string): Move | undefined {
+  return restoresOf(tables, stack).findLast(({ restore }) => !restore?.retry);
 }
 
-/** Checks whether a move belongs to a retry, and another restore has begun since the one that it continues. */
+/**
+ * Returns the moves of the last attempt at a stack's newest restore. Returns none if that restores a single service, or
+ * is outdated.
+ */
+export function lastAttemptOf(tables: ClusterTables, stack: string): Move[] {
+  const first = newestRestoreOf(tables, stack);
+  const together = first?.restore?.together;
+  if (!first || together === undefined || first.restore?.is_outdated) return [];
+  const lastRetry = restoresOf(tables, stack).findLast(({ restore }) => restore?.retry?.of === together);
+  return movesWith(tables, lastRetry ?? first);
+}
+
+/** Checks whether a move belongs to a retry, and the restore that it continues is replaced or outdated. */
 export function isOutdatedRetry(tables: ClusterTables, move: Move): boolean {
   const { retry, stack } = move.restore ?? {};
   return !!retry && stack !== undefined && !lastAttemptOf(tables, stack).some(({ move_id: id }) => id === move.move_id);

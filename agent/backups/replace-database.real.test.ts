@@ -248,4 +248,5 @@ test('redis: a dump that does not load leaves the data unchanged, and the exit c
 
   assert.equal((await server.replace(directory, 'app_cache', 'app_cache')).code, unloadedCode);
   assert.equal(await server.query('0', 'GET item'), 'tea');
+  assert.doesNotMatch(await server.shell('ls /data'), /before_/);
 });

@@ -10,8 +10,14 @@
 # Input: the exit code if the server's data is certainly unchanged.
 : "${unloaded_code:?}"
 
+# Each retry has another `kept`, so the copies of unchanged data would fill the disk.
+exit_unchanged() {
+  rm -f "$directory/$kept.rdb" "$directory/$kept.partial.rdb" || true
+  exit "$unloaded_code"
+}
+
 # If the file exists, an earlier attempt may have replaced the data.
-[ -e "$directory/$kept.rdb" ] || trap 'exit "$unloaded_code"' EXIT
+[ -e "$directory/$kept.rdb" ] || trap exit_unchanged EXIT
 
 log_in
 status() { ask info "$1" </dev/null | grep -q "^$2"; }

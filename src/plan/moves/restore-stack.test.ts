@@ -365,6 +365,21 @@ test('a service that was created again gets no retry, and the advice promises no
   assert.match(cluster.advice(), /^fix the cause, and finish the restore/);
 });
 
+test('the confirmation that a machine is off holds for no retry once its node has returned', () => {
+  const cluster = withMixedDatabases();
+  const move = movesOf(cluster.tables)[0]?.record ?? assert.fail();
+  const restore = { parts: [], ...move.restore, is_source_off: true };
+  cluster.put('move', { ...move, from: 'n1', restore }, move.service, move.move_id);
+  cluster.settle();
+  assert.match(cluster.advice(), /retries the restore by itself/);
+
+  cluster.addNode('n1');
+  cluster.settle();
+  cluster.delete(cluster.key('liveness', 'n1'));
+  cluster.wait(7200);
+  assert.deepEqual(cluster.phases(), ['cancelled', 'failed']);
+});
+
 test('a restored store retries no restore, as the app may have run since', () => {
   const cluster = withMixedDatabases();
   const meta = cluster.tables.meta?.record ?? assert.fail();

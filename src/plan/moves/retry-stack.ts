@@ -39,7 +39,8 @@ export function retryStackRestores(context: PlanContext): void {
 
     const unfinished = attempt.filter(({ phase }) => phase !== 'done');
     if (unfinished.length === 0) continue;
-    if (isRestoredOtherwise(tables, stack, requested) || unfinished.some((move) => isUnfit(tables, move, requested))) {
+    const isOutdated = (move: Move): boolean => hasSourceReturned(tables, move) || isUnfit(tables, move, requested);
+    if (isRestoredOtherwise(tables, stack, requested) || unfinished.some(isOutdated)) {
       markOutdated(context, requested);
       continue;
     }
@@ -93,6 +94,11 @@ function isUnfit(tables: ClusterTables, { restore, service: name }: Move, reques
   return (
     isNewService || parts.some((part) => usesOtherVolumes(part) || hasForeignDatabase(tables, stack, part.service))
   );
+}
+
+/** Checks whether a machine that was confirmed to be off has returned, with newer data. */
+function hasSourceReturned({ liveness }: ClusterTables, { from = '', restore }: Move): boolean {
+  return restore?.is_source_off === true && liveness.has(from);
 }
 
 /** Ends the retries of a restore. The records that show the cause may be deleted, or replaced. */

@@ -38,7 +38,7 @@ export const maxLevels = 64;
 /** Of the paths of all databases together: room for more than 100,000. */
 const maxPathCharacters = 16 * 1024 * 1024;
 /** From https://sqlite.org/fileformat.html. */
-const sqliteFormat = {
+export const sqliteFormat = {
   header: Buffer.from('SQLite format 3\0'),
   minPageBytes: 512,
   sideFiles: ['-wal', '-shm', '-journal'],
@@ -46,13 +46,14 @@ const sqliteFormat = {
 
 /**
  * Returns the databases in these volumes. It skips what it cannot read: the app may delete it, and restic reports any
- * other problem. Throws `too_large` if there are too many.
+ * other problem. Throws `too_large` if there are too many. `isSearched` selects directories by their path in the volume.
  */
 export async function findDatabases(
   copies: Pick<Copies, 'withDirectory'>,
   volumes: readonly OrderVolume[],
   signal: AbortSignal,
   wasSqlite: (file: SqliteFile) => boolean = () => false,
+  isSearched: (directory: string) => boolean = () => true,
 ): Promise<Databases> {
   const used: DatabaseFiles[] = [];
   const stopped: DatabaseFiles[] = [];
@@ -85,7 +86,7 @@ export async function findDatabases(
       if (entry.isFile()) await searchFile(held, { source, below }, entry.name);
       const path = `${held}/${entry.name}`;
       const inVolume = `${below}/${entry.name}`;
-      if (!entry.isDirectory() || inVolume.split('/').length > maxLevels) continue;
+      if (!entry.isDirectory() || inVolume.split('/').length > maxLevels || !isSearched(inVolume)) continue;
       await using handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
       if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
     }
@@ -122,7 +123,7 @@ function tooManyDatabases(): PhotonError {
 }
 
 /** Returns the first of these paths for a message. An app chooses their names. */
-function named(paths: readonly string[]): string {
+export function named(paths: readonly string[]): string {
   const first = paths.slice(0, 3).map((path) => path.replaceAll(/\p{Cc}/gu, '?').slice(-200));
   return first.join(', ') + (paths.length > first.length ? ` and ${paths.length - first.length} more` : '');
 }

@@ -9,6 +9,7 @@ import { maintainRepository, reportingDamage } from './maintenance.ts';
 import { Pauses } from './pause.ts';
 import { replaceDatabase } from './replace-database.ts';
 import { commitRestore, prepareRestore, reportingCause, verify } from './restore.ts';
+import { restorePath } from './restore-path.ts';
 import { Scratch } from './scratch.ts';
 import { type BackupContext, type BackupParts, cleanUp } from './session.ts';
 
@@ -41,8 +42,9 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
       }
     };
   const restore: OrderHandler['run'] = async (run) => {
-    const { order_id: own, step } = run.order;
-    if (step === 'commit') await commitRestore(context, run);
+    const { order_id: own, path, step } = run.order;
+    if (path && step === 'prepare') return withCleanup(restorePath)(run);
+    if (!path && step === 'commit') await commitRestore(context, run);
     await removeLeftoversOf(run);
     if (step !== 'prepare') return undefined;
     const preparing = reportingDamage(run.order.archive ? replay : prepareRestore)(context, run);

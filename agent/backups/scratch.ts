@@ -6,7 +6,7 @@ import { mkdir, stat, statfs } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { withHostPath } from '#agent/grants/host-paths.ts';
 import type { Copies, OpenCopy } from '#agent/volumes/orders/copies.ts';
-import type { Marks } from '#agent/volumes/orders/marks.ts';
+import type { Mark, Marks } from '#agent/volumes/orders/marks.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -48,15 +48,21 @@ export class Scratch {
     const source = scratchOf(orderId, volume.source, beside.source);
     // This checks the grant.
     await this.#copies.withDirectory(volume, async () => undefined);
-    await this.#marks.set({ source, state: 'incoming', order: orderId });
+    await this.createMarked({ source, state: 'incoming', order: orderId }, { ...beside, service: volume.service });
+    return source;
+  }
+
+  /** Sets a mark, and creates its directory, or its volume in the pool of `beside`. */
+  async createMarked(mark: Mark, beside: OrderVolume): Promise<void> {
+    const { source } = mark;
+    await this.#marks.set(mark);
     if (source.startsWith('/'))
       await withDirectory(dirname(source), ({ held }) => mkdir(`${held}/${basename(source)}`, 0o755), true);
     else {
       const existing = (await this.#named?.list(new Set([beside.source])))?.find(({ name }) => name === beside.source);
       const { pool } = existing ?? beside;
-      await this.#copies.create({ source, service: volume.service, ...(pool && { pool }) });
+      await this.#copies.create({ source, service: beside.service, ...(pool && { pool }) });
     }
-    return source;
   }
 
   /**

@@ -55,12 +55,15 @@ const othersMayWrite = 0o022;
  * Opens a regular file in a directory that only root can replace, calls `use`, and closes it. Undefined if it is
  * anything else.
  */
-export async function withRegularFile<T>(path: string, use: (found: OpenPath) => Promise<T>): Promise<T | undefined> {
+export async function withRegularFile<T>(
+  path: string | Buffer,
+  use: (found: OpenPath) => Promise<T>,
+): Promise<T | undefined> {
   await using handle = await open(path, withoutContent | constants.O_NOFOLLOW).catch(() => undefined);
   if (!handle) return undefined;
   const stats = await handle.stat();
   const held = `/proc/${process.pid}/fd/${handle.fd}`;
-  return stats.isFile() ? await use({ real: path, held, stats, isFixed: false, isClosed: false }) : undefined;
+  return stats.isFile() ? await use({ real: String(path), held, stats, isFixed: false, isClosed: false }) : undefined;
 }
 
 /**

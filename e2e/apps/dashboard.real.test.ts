@@ -202,7 +202,7 @@ test('an app counts as saved once all its services are, and its page lists only 
   await visit('/stacks/wordpress/data');
   for (const volume of ['wordpress_db', 'wordpress_html']) await region('Volumes').getByText(volume).waitFor();
   for (const name of ['wordpress-db', 'wordpress-web'])
-    await region('Backups').getByRole('row', { name }).getByRole('button', { name: 'Restore' }).waitFor();
+    await region('Backups').getByRole('row', { name }).getByRole('button', { name: 'Restore', exact: true }).waitFor();
   assert.doesNotMatch(await page.getByRole('main').innerText(), /gitea|miniflux/);
   await look('data');
 });

@@ -118,6 +118,7 @@ export { listBackups, readBackupAccess, runBackup } from './backups/backups.ts';
 export { readBackupSchedule, setBackupSchedule } from './stacks/backup-schedule.ts';
 export { listStackBackups, runStackBackup, verifyStackBackup } from './backups/stacks.ts';
 export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
+export { restorePath } from '#ops/moves/restore-path.ts';
 export { restoreStack } from '#ops/stacks/restore.ts';
 export { addBackupTarget, listBackupTargets, removeBackupTarget, testBackupTarget } from './backups/targets.ts';
 export { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';

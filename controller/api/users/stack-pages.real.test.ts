@@ -604,6 +604,25 @@ test('one button backs up a whole app, one verifies that backup, and one restore
   await dialog()
     .getByText(/the disk is full/)
     .waitFor();
+
+  await visit('/stacks/wiki/data');
+  await page.getByRole('region', { name: 'Whole app' }).getByRole('button', { name: 'Restore a file' }).click();
+  await dialog().getByLabel('Path').fill('/data/home.md');
+  await checkAccessible(page);
+  await dialog().getByRole('button', { name: 'Restore a file' }).click();
+  await dialog().getByText('The restore is under way').waitFor();
+  const { kvs } = await api.store.list(prefixOf('demo', 'move'));
+  const ofPath = kvs.find(({ key }) => key !== move.key) ?? assert.fail();
+  const started = JSON.parse(ofPath.value);
+  assert.partialDeepStrictEqual(started.restore, {
+    parts: [{ snapshot: '4bba301e' }],
+    path: { in_volume: '/home.md' },
+  });
+  await api.put(ofPath.key, { ...started, phase: 'failed', problem: 'it is not in the backup' });
+  await dialog().getByText('The restore has not succeeded').waitFor();
+  await dialog()
+    .getByText(/it is not in the backup/)
+    .waitFor();
 });
 
 test('after the backup before an update has failed, the dialog that deploys offers to take none', async () => {

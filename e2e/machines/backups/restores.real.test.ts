@@ -100,6 +100,35 @@ test('a restore to a time, to a new volume and in place keeps what it replaces; 
   assert.equal(await rowsIn(second, 'notes.outdated-*'), 'unsaved\n');
 });
 
+test('one command returns a file or a directory while the app runs, keeps what it replaces, and fails for a wrong path', async () => {
+  await inside(second, 'notes', 'cd /data; mkdir up; echo saved | tee up/a up/b; chmod 640 up/*; chown -R 33:34 up');
+  await ctl('backup run notes');
+  await inside(second, 'notes', 'cd /data/up; rm a; echo later | tee b c');
+  const container = await containerOf(second, 'notes');
+
+  const wrong = await first.run('photoncloud-ctl backup restore --yes notes --path /data/up/typo 2>&1');
+  assert.equal(wrong.code, 1);
+  assert.match(wrong.stdout, /\/up\/typo of notes is not in the backup/);
+  assert.doesNotMatch((await first.run('photoncloud-ctl problems')).stdout, /restore/);
+
+  assert.match(await ctl('backup restore --yes notes --path /data/up/a'), /\/data\/up\/a in notes is restored from/);
+  assert.equal(
+    await inside(second, 'notes', "cd /data/up; cat a b; stat -c '%a %u:%g' a"),
+    'saved\nlater\n640 33:34\n',
+  );
+
+  const merged = await ctl('backup restore --yes notes --path /data/up');
+  const kept = /kept in (notes\.outdated-\w+)/.exec(merged)?.[1] ?? assert.fail(merged);
+  assert.equal(await inside(second, 'notes', 'cd /data/up; cat a b c'), 'saved\nsaved\nlater\n');
+  assert.equal(await containerOf(second, 'notes'), container);
+  await waitFor('the kept files', async () => {
+    return (await first.run(`photoncloud-ctl volume copy ${kept} kept-files --node ${second.name}`)).code === 0;
+  });
+  assert.equal(await second.must('cat /var/lib/docker/volumes/kept-files/_data/up/*'), 'later\n');
+  await ctl(`volume delete ${kept} --yes`);
+  assert.doesNotMatch(await second.must('docker volume ls --quiet'), new RegExp(kept));
+});
+
 test('with only a login to the API, the steps of explain get a file and a row back, and keep the newer ones', async () => {
   const user = 'laptop';
   await first.must(

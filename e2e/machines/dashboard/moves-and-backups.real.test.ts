@@ -107,6 +107,14 @@ test('a backup shows that it is readable, and a restore returns the data of the 
   await checkFitsPhone(page);
 });
 
+test('a deleted file returns by its button, and the dialog shows the result', async () => {
+  const node = cluster.machine(3);
+  await node.must(`rm ${file}`);
+  const fillIn = () => page.getByRole('dialog').getByLabel('Path').fill('/data/note');
+  await act('Restore a file', fillIn, /\/data\/note in notes is restored from the backup of/);
+  assert.match(await node.must(`cat ${file}`), /^(first|second)$/m);
+});
+
 const skip = chosenSystem() === 'debian-12' && 'its restic cannot repair';
 
 test('the advice on a damaged backup leads to its deletion, and earlier backups stay', { skip }, async () => {

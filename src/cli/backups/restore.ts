@@ -1,13 +1,14 @@
-// backup restore: restores the data of a service or a stack, and with it a previous revision or deployment.
-import type { Command } from '@commander-js/extra-typings';
+// backup restore: restores a file, or the data of a service or a stack, and with it a previous revision or deployment.
+import { type Command, Option } from '@commander-js/extra-typings';
 import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
 import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
+import type { RestorePathInput } from '#ops/moves/restore-path.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
 import { trustFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { needsStack } from '#cli/core/service-or-stack.ts';
+import { findStackFirst, needsStack } from '#cli/core/service-or-stack.ts';
 import { readingAdvice } from '#cli/output/backups.ts';
 import { allowFlag, type GrantFlags, withConfirmation, withConsent } from '#cli/output/host-access.ts';
 import { printPreviousData } from '#cli/output/previous-data.ts';
@@ -23,6 +24,12 @@ export function addRestoreCommand(group: Command): void {
   group
     .command('restore <service|stack> [id]')
     .option('--at <time>', 'take the newest backup up to this time, or up to this long ago, such as 2h')
+    .addOption(
+      new Option(
+        '--path <path>',
+        'restore only this file or directory, by its path in the container; nothing stops',
+      ).conflicts(['as', 'machineIsOff', 'skipDamaged', 'to', 'toRevision', 'trust', 'withDeployment']),
+    )
     .option('--to <node>', 'restore on this node (default: the one with the data; if it is lost, another one)')
     .option('--as <volume>', 'restore into this new volume, and stop nothing')
     .option('--target <name>', 'read from this target (default: the one with the backup)')
@@ -39,9 +46,26 @@ export function addRestoreCommand(group: Command): void {
         context,
         slots,
         snapshot,
-        { as, at, detach, machineIsOff, skipDamaged, target, to, toRevision, trust, withDeployment, yes, ...flags },
+        {
+          as,
+          at,
+          detach,
+          machineIsOff,
+          path,
+          skipDamaged,
+          target,
+          to,
+          toRevision,
+          trust,
+          withDeployment,
+          yes,
+          ...flags
+        },
       ) => {
         const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
+        if (path !== undefined)
+          return restoreOnePath(context, { subject: slots, backup: snapshot, at: time, target, path }, yes, detach);
+
         const needsService = detach || [as, skipDamaged, target, to, toRevision].some(Boolean);
         const stack = await stackToRestore(context, slots, snapshot, needsService);
         if (stack !== undefined) {
@@ -74,6 +98,24 @@ export function addRestoreCommand(group: Command): void {
         return code;
       },
     );
+}
+
+/** Restores a file or a directory, and returns the exit code. */
+async function restoreOnePath(
+  context: Context,
+  input: RestorePathInput,
+  yes: boolean,
+  detach: boolean,
+): Promise<number> {
+  const stack = await findStackFirst(context, input.subject, 'change');
+  const subject = stack === undefined ? input.subject : `stack/${stack}`;
+  const started = await withConfirmation(context.terminal, yes, (confirm) =>
+    context.ops.restorePath({ ...input, subject, confirm }),
+  );
+  printResult(context, started, ({ move }) => {
+    if (detach) context.terminal.out(`restoring ${input.path} of ${slotName(move)} on ${move.to}\n`);
+  });
+  return detach ? exitCodes.done : showActivity(context, { kind: 'move', name: started.id });
 }
 
 const ifNotReturned =

@@ -65,6 +65,21 @@ test('the name of a stack means the stack, although it has a service of that nam
   assert.deepEqual(await readRecords(context, 'move'), []);
 });
 
+test('--path needs the name of a service only if several have that path, and takes no option of a whole restore', async (t) => {
+  const { context } = await start(t);
+  const ctl = (line: string, code: number, pattern: RegExp) => expect(run(context, line.split(' ')), code, pattern);
+
+  await ctl('backup restore shop --path /data/a', 2, /shop-db\/0, shop-shop\/0 each have that path/);
+  await ctl(
+    'backup restore shop 00000001 --path /data/a',
+    2,
+    /restores \/data\/a of shop-shop\/0 from the backup 00000001/,
+  );
+  await ctl('backup restore shop-db --path /data/a --as old --yes', 1, /cannot be used with/);
+  assert.deepEqual(await readRecords(context, 'move'), []);
+  await ctl('backup restore shop-db --path /data/a --yes --detach', 0, /restoring \/data\/a of shop-db\/0 on a/);
+});
+
 test('a stack with only separate backups is restored from those, and the question says how far apart they are', async (t) => {
   const { context } = await start(t, { isWhole: false });
   await expect(run(context, ['backup', 'restore', 'shop']), 2, /separate backups of its services.*within 18m/s);

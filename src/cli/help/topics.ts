@@ -119,8 +119,8 @@ volumes:
     guides: ['volume-backups'],
   },
   'restore-files': {
-    summary: 'get single files back from a backup',
-    text: 'Restore the backup into a new volume, and mount that in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, replace old-files and node-2 with the new volume and its node, which the restore or the copy prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    summary: 'copy files out of a backup or out of replaced data',
+    text: 'To put a file back into its app, `backup restore NAME --path PATH` is enough. To read files without changing the app, restore the backup into a new volume, and mount that in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, replace old-files and node-2 with the new volume and its node, which the restore or the copy prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
     compose: rescue('files', 'image: busybox\ncommand: [sleep, 1d]\ninit: true', '/old'),
     examples: {
       'Restore into a new volume; nothing stops': 'backup restore shop-web --as old-files',

@@ -255,6 +255,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   listBackups: volumes,
   listBackupTargets: backupTargets,
   restoreBackup: (input) => input.isMachineOff ? run(`restore ${input.slots} on another node`, 'restoreBackup', { ...input, confirm: true }, `the app continues with its last backup. ${offNote}`) : volumes(),
+  restorePath: volumes,
   restoreRevision: (input) => run(`restore ${input.slots} as before the update`, 'restoreRevision', { ...input, confirm: true }, 'it gets the data and the revision of that time; its present data is kept as another volume'),
   restoreStack: ({ stack }) => page(`open the backups of ${stack}`, `/stacks/${stack}/data`),
   runBackup: volumes,

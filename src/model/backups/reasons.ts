@@ -222,16 +222,26 @@ export const backupReasons = {
       advise`copy or mount ${path} on node ${node}, and run install --restore there again. To accept an empty directory: ${commandFor('startEmpty', { slots: path })}`,
   ),
   restoring: row(
-    { ...restore, phase: 'text', bytes: 'number?', copied_bytes: 'number?', problem: 'text?', revision: 'text?' },
-    ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume, volumes }) => {
+    {
+      ...restore,
+      phase: 'text',
+      bytes: 'number?',
+      copied_bytes: 'number?',
+      problem: 'text?',
+      revision: 'text?',
+      path: 'text?',
+    },
+    ({ bytes, copied_bytes: copied, path, phase, problem, revision, to, volume, volumes }) => {
       const readProgress =
         copied === undefined
           ? 'reading the backup'
           : `read ${bytesText(copied)} of ${bytesText(bytes) || 'the backup'}`;
-      const doing = volumes && phase === 'starting' ? 'creating the volume' : phaseTexts[phase];
+      const lastStep = volumes ? 'creating the volume' : path && 'finishing';
+      const doing = (phase === 'starting' && lastStep) || phaseTexts[phase];
       const state =
         revision === undefined ? (doing ?? readProgress) : `waiting for the rollback to revision ${revision}`;
-      return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
+      const subject = path === undefined ? volume : `${path} of ${volume}`;
+      return `restoring ${subject} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
     },
     (_, { volume }) =>
       advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelActivity', { kind: 'move', name: volume })}`,
@@ -255,6 +265,41 @@ export const backupReasons = {
       problem === undefined
         ? 'nothing'
         : advise`get the missing data from another backup. If this one is not damaged, you can also fix the cause and restore it again. To list the backups: ${commandFor('listBackups', { slots: volume })}`,
+  ),
+  path_restore_failed: row(
+    { volume: 'text', path: 'text', phase: 'text?', problem: 'text?' },
+    ({ path, phase, problem = 'no reason is recorded', volume }) => {
+      const rest = phase === 'cancelled' ? '. Files that it has already restored stay, and replaced ones are kept' : '';
+      return `could not restore ${path} of ${volume}: ${problem}${rest}`;
+    },
+    (_, { volume }) =>
+      advise`fix the cause and retry, or choose another backup. To list them: ${commandFor('listBackups', { slots: volume })}`,
+  ),
+  /** `problem`: the databases that are left out. `content`: that of the backup. `outcome`: changed or unchanged. */
+  path_restored: row(
+    {
+      volume: 'text',
+      path: 'text',
+      source: 'text',
+      outcome: 'text',
+      backup_at: 'text?',
+      content: 'text?',
+      kept_in: 'texts?',
+      problem: 'text?',
+    },
+    ({ backup_at: at, content, kept_in: keptIn = [], outcome, path, problem, source }) => {
+      const subject = `${path} in ${source}`;
+      const backup = `the backup${at ? ` of ${at}` : ''}`;
+      const notes = [];
+      if (problem !== undefined) notes.push(`${subject} is only partly restored from ${backup}: ${problem}`);
+      else if (outcome === 'changed') notes.push(`${subject} is restored from ${backup}`);
+      else notes.push(`nothing has changed: ${subject} already has what ${backup} has. Try an earlier backup`);
+      if (keptIn.length > 0) notes.push(`the files that it has replaced are kept in ${keptIn.join(', ')}`);
+      if (content === 'dump') notes.push('the database in its dump is not restored');
+      return notes.join('; ');
+    },
+    (_, { problem, volume }) =>
+      problem === undefined ? 'nothing' : advise`to get a database too, restore all data: ${restoreCommand(volume)}`,
   ),
   // Events.
   data_backed_up: fact(

@@ -258,6 +258,10 @@ export type HasImageVolumes = boolean;
  */
 export type WrittenVolumes = string[];
 /**
+ * A normalized path, in which `/` is the volume itself.
+ */
+export type PathInVolume = string;
+/**
  * Architecture of a processor, as images name it: `amd64`, `arm64`, …
  */
 export type Arch = string;
@@ -5013,6 +5017,17 @@ export interface Move {
      */
     as?: string;
     /**
+     * Only this file or directory is restored, into the volume in use. Nothing stops, and no volume record changes.
+     */
+    path?: {
+      /**
+       * Where the app sees it.
+       */
+      in_container: string;
+      in_volume: PathInVolume;
+      result?: RestoredPath;
+    };
+    /**
      * Damaged files are left out.
      */
     skips_damaged?: boolean;
@@ -5144,6 +5159,23 @@ export interface MoveOptions {
    * Delete the outdated copy this long after the move. By default it stays.
    */
   delete_after_s?: number;
+}
+/**
+ * What the restore of a file or directory has done.
+ */
+export interface RestoredPath {
+  /**
+   * False if the volume had all files as the backup has them.
+   */
+  has_changed: boolean;
+  /**
+   * The new volumes or directories with the files that it has replaced.
+   *
+   * @maxItems 8
+   *
+   * Items: Name or path.
+   */
+  kept_in: string[];
 }
 /**
  * A snapshot in a repository.
@@ -5842,6 +5874,7 @@ export interface OrderStatus {
    * For the task `replace`: the database in use may have changed, even if the step fails.
    */
   may_be_replaced?: boolean;
+  restored_path?: RestoredPath;
   /**
    * After a backup: an interrupted run of this order has saved a snapshot too.
    */
@@ -8278,6 +8311,18 @@ export interface VolumeOrder {
    * For `restore`, if `snapshot` is absent here or in the repository: the agent ignores later snapshots.
    */
   at?: Timestamp;
+  /**
+   * For `restore`: the step `prepare` puts only this file or directory into the volume in use.
+   */
+  path?: {
+    in_volume: PathInVolume;
+    /**
+     * If the snapshot lacks the path, the first of these that has it is used.
+     *
+     * @maxItems 1000
+     */
+    fallbacks: SnapshotId[];
+  };
   /**
    * For `restore`: the agent leaves out the files that a repair has found damaged.
    */

@@ -77,7 +77,8 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
   const moves = movesNamed(tables, name);
   if (moves.filter(isBeforeSwitch).length > 1)
     throw new PhotonError('invalid_argument', `several moves of ${name} are under way`, { expected: 'SERVICE/SLOT' });
-  const move = moves.find(isBeforeSwitch) ?? moves.at(-1);
+  // The later restore of a single path must not hide a failure that is to be dismissed.
+  const move = moves.find(isBeforeSwitch) ?? moves.findLast(({ restore }) => !restore?.path) ?? moves.at(-1);
   if (!move) throw new PhotonError('not_found', `there is no move of ${name}`);
   if (isBeforeSwitch(move) && isPastReturn(tables, move))
     throw new PhotonError('unsupported', "can't cancel the restore: it has begun to replace the data of its stack", {

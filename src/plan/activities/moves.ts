@@ -33,7 +33,7 @@ export function moveActivity(tables: ClusterTables, move: Move): Activity {
     ...(!hasEnded(move) && { step: move.phase ?? 'pending' }),
     is_cancellable:
       holdsMixedData(tables, move) ||
-      (move.desired !== 'cancelled' && (isBeforeSwitch(move) || move.phase === 'failed')),
+      (move.desired !== 'cancelled' && (isBeforeSwitch(move) || (move.phase === 'failed' && !move.restore?.path))),
     ...moveStatus(tables, move),
   };
 }
@@ -41,6 +41,7 @@ export function moveActivity(tables: ClusterTables, move: Move): Activity {
 function describeMove(move: Move): string {
   if (move.copy_as !== undefined) return `copy of ${slotName(move)} as ${move.copy_as} on ${move.to}`;
   if (move.restore?.databases) return `restore of the databases of ${move.service}`;
+  if (move.restore?.path) return `restore of ${move.restore.path.in_container} of ${slotName(move)}`;
   if (move.restore) return `restore of ${slotName(move)} on ${move.to}`;
   return `move of ${slotName(move)} to ${move.to}`;
 }

@@ -11,7 +11,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { hasMixedData } from '#plan/volumes/mixed-data.ts';
-import { concerns, slotName } from '#plan/volumes/move-record.ts';
+import { concerns, replacesVolumes, slotName } from '#plan/volumes/move-record.ts';
 import { advancePause, deleteStrayPauses, withPause } from './pause.ts';
 import { obstacleOfPart, requestPatienceMs } from './schedule.ts';
 import {
@@ -193,7 +193,7 @@ function whyInterrupted(
 
   const restores = [...moves.values()].filter(
     ({ record: { restore, switched_at: switchedAt = '' } }) =>
-      restore && restore.as === undefined && switchedAt > startedAt,
+      restore && replacesVolumes(restore) && switchedAt > startedAt,
   );
   const restored = parts.find((part) => restores.some(({ record }) => concerns(record, part)));
   return restored && `${slotName(restored)} was restored meanwhile`;

@@ -20,7 +20,7 @@ import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { pauseMs, restoreBackoff } from '#plan/core/backoff.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Group, groupsOn, type Obstacle } from './group.ts';
-import { concerns, hasEnded, movesOf, movesWith, slotName } from '#plan/volumes/move-record.ts';
+import { concerns, hasEnded, movesOf, movesWith, replacesVolumes, slotName } from '#plan/volumes/move-record.ts';
 import { backupToRecover, describeMismatch } from './recover-stack.ts';
 import {
   backupOf,
@@ -271,7 +271,7 @@ function mismatchOf(context: PlanContext, stack: string | undefined, moves: read
  * backup. Backups from before that restore still contain the changes that the operator has undone.
  */
 function returnsToPast({ phase, restore, trigger }: Move): boolean {
-  if (phase !== 'done' || trigger !== 'operator' || !restore || restore.as !== undefined || restore.needs_all)
+  if (phase !== 'done' || trigger !== 'operator' || !restore || !replacesVolumes(restore) || restore.needs_all)
     return false;
   return restore.at !== undefined || restore.parts.some(({ snapshot }) => snapshot !== undefined);
 }

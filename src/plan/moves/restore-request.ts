@@ -134,14 +134,8 @@ export function requestRestore(
   const data = locateData(context, request);
   const { from, group } = data;
 
-  const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
-  if (rival)
-    return {
-      problem: `the move ${rival.move_id} of the same data is under way`,
-      ...adviceFields(
-        advise`wait for it, or cancel it: ${commandFor('cancelActivity', { kind: 'move', name: slotName(rival) })}`,
-      ),
-    };
+  const busy = whyBusy(group, others);
+  if (busy) return busy;
 
   const silentNode = data.changesNode && !data.isAlive ? from : silentMemberOf(context, request);
   if (silentNode !== undefined && !request.is_source_off)
@@ -167,6 +161,18 @@ export function requestRestore(
   const move = { service, slot, to, trigger, restore: restoreOf(tables, request, data, parts), volumes };
   if (as !== undefined) return newMove(move, nonce, nowMs);
   return newMove(withoutUndefined({ ...move, slots: [...group.slots], from }), nonce, nowMs);
+}
+
+/** Returns an obstacle if one of these moves concerns the data of a group. */
+export function whyBusy(group: Group, others: readonly Move[]): Obstacle | undefined {
+  const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
+  if (!rival) return undefined;
+  return {
+    problem: `the move ${rival.move_id} of the same data is under way`,
+    ...adviceFields(
+      advise`wait for it, or cancel it: ${commandFor('cancelActivity', { kind: 'move', name: slotName(rival) })}`,
+    ),
+  };
 }
 
 /** Where the data of a slot is before its restore, and where it should go. */
@@ -473,7 +479,7 @@ function restorePartsOf(tables: ClusterTables, request: RestoreRequest, data: Da
  * recorded backup, or else that of the service's settings. The part names a snapshot only if the user has, or for an
  * automatic recovery. `isRequested`: it is the slot of the request, and not one that is restored with it.
  */
-function choosePart(
+export function choosePart(
   tables: ClusterTables,
   request: RestoreRequest,
   subject: { hasSavedSource: boolean; isRequested: boolean; service: Service; slot: number; sources: string[] },

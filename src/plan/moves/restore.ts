@@ -43,6 +43,7 @@ import {
   ordersOf,
   ownerOf,
   orderProblemOf,
+  replacesVolumes,
   slotName,
 } from '#plan/volumes/move-record.ts';
 import { haveFences } from '#plan/nodes/disconnect.ts';
@@ -76,7 +77,7 @@ const restoreStopLimitMs = 600_000;
 /**
  * Plans the next step of a restore from backups, and returns its record after that step. The target node restores the
  * data beside that in use (`copying`), its consumers stop (`stopping`), the volume records switch to it, and the
- * consumers start again (`starting`). A restore into new volumes (`as`) stops nothing.
+ * consumers start again (`starting`). A restore into new volumes (`as`), or of a single `path`, stops nothing.
  */
 export function advanceRestore(step: Step, restore: Restore): Move {
   const { context, move } = step;
@@ -105,13 +106,13 @@ export function advanceRestore(step: Step, restore: Restore): Move {
     return end({ ...step, move: withFailedReplay(move, restore, orders) }, 'failed', problem, findings);
   }
 
-  if (move.from !== move.to && restore.as === undefined) reserve(context, group, move.to);
+  if (move.from !== move.to && replacesVolumes(restore)) reserve(context, group, move.to);
   if ((move.phase ?? 'pending') === 'pending') return restore.awaits_search ? move : begin(step, restore);
   if (restore.awaits_fence) return awaitFence(step, restore, group);
 
   const isSafe = !needsSilence || machineStateOf(context, move.from ?? '') === 'silent';
   if (!areOrdersDone || !isSafe || context.nodes.get(move.to).health !== 'alive') return move;
-  if (restore.as !== undefined) return switchOver(step, restore, group, orders);
+  if (!replacesVolumes(restore)) return switchOver(step, restore, group, orders);
   const slots = [...group.slots];
   if (move.phase === 'copying' && !haveAllCopied(tables, move)) return move;
   if (move.phase === 'copying')
@@ -181,8 +182,7 @@ function whyFailed(step: Step, restore: Restore, group: Group, orders: Entry<Vol
   if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target))
     return `node ${target.id} ${whyNotPlaceable(target)}`;
 
-  // A restore into new volumes replaces no data.
-  return restore.as === undefined ? whyUnsafeToReplace(step, restore, group, orders) : undefined;
+  return replacesVolumes(restore) ? whyUnsafeToReplace(step, restore, group, orders) : undefined;
 }
 
 /** Returns why a restore must not replace the data in use, or undefined. */
@@ -323,7 +323,24 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
   // An old backup of the cluster may name a snapshot that is deleted. The agent then chooses one by this time.
   if (restore.needs_all && (isRemote(target) || part.snapshot !== undefined)) order.at = move.created_at;
 
+  if (restore.path) return { order: withPath(tables, restore.path.in_volume, restore, part, order) };
   return part.from ? withBackupOf(tables, part.from, order) : withReplay(step, restore, part, order);
+}
+
+/**
+ * Limits an order to one path of its volume. Unless the user has named a backup, the agent may fall back to earlier
+ * ones, because the newest one lacks a file that was deleted before it.
+ */
+function withPath(
+  tables: ClusterTables,
+  path: string,
+  { at }: Restore,
+  part: RestorePart,
+  order: VolumeOrder,
+): VolumeOrder {
+  const fallbacks = part.snapshot === undefined ? recordedUpTo(tables, part, at).map(({ id }) => id) : [];
+  const volumes = part.sources.map((source) => ({ source, service: part.service }));
+  return { ...order, volumes: expectedOn(tables, order.node_id, volumes), path: { in_volume: path, fallbacks } };
 }
 
 /** Returns the revision and the image that will use the restored data: the requested revision, or the service's next. */
@@ -444,11 +461,16 @@ function recordedChoice(
  * reported (`found_at`) do not count.
  */
 function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | undefined): Snapshot | undefined {
+  return recordedUpTo(tables, part, at)[0];
+}
+
+/** Returns the backups among which `newestRecorded` chooses, the newest first. */
+function recordedUpTo(tables: ClusterTables, part: RestorePart, at: string | undefined): Snapshot[] {
   // Users see times in whole seconds.
   const isEarly = (time: string): boolean =>
     at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
   const candidates = recordedAt(tables, part).filter((snapshot) => isEarly(snapshot.at));
-  return at === undefined ? candidates[0] : candidates.toSorted(latestTimeFirst)[0];
+  return at === undefined ? candidates : candidates.toSorted(latestTimeFirst);
 }
 
 /** Returns the backups at a part's target that a controller has recorded, in the reverse order of their creation. */
@@ -579,17 +601,17 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   const writes = orders.map((entry) => replace(entry, { ...entry.record, step: 'commit' }));
   const guards = restore.is_source_off ? [...agentAbsentGuard(context, context.nodes.get(move.from ?? ''))] : [];
 
-  // A restore into new volumes changes no data that is in use.
-  if (restore.as === undefined) {
+  if (replacesVolumes(restore)) {
     const records = switchVolumeRecords(step, restore, group, orders);
     guards.push(...records.guards);
     writes.push(...records.writes, ...missingDatabaseWrites(step, orders), ...abandonOtherMembers(step));
   }
   writes.push(...outdatePreviousCopy(step, restore));
 
-  const { snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
+  const { restored_path: restoredPath, snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
   const result: Restore = { ...restore };
   if (snapshot) result.snapshot = snapshot;
+  if (restore.path && restoredPath) result.path = { ...restore.path, result: restoredPath };
   if (restore.needs_all) result.parts = restore.parts.map((part, index) => withWarning(part, orders[index]?.record));
 
   const next = withoutUndefined<Move>({

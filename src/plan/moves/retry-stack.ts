@@ -21,6 +21,7 @@ import {
   movesWith,
   newMove,
   usesOldCopy,
+  replacesVolumes,
 } from '#plan/volumes/move-record.ts';
 import type { Restore, RestorePart } from './restore-request.ts';
 import { hasForeignDatabase } from './restore-stack.ts';
@@ -62,7 +63,7 @@ function isRestoredOtherwise(tables: ClusterTables, stack: string, { createRevis
   const services = new Set([...ownServices, ...databases.map(({ server }) => server)]);
 
   const replacesData = (move: Move): boolean =>
-    move.restore ? move.restore.as === undefined && move.restore.stack !== stack : usesOldCopy(move);
+    move.restore ? replacesVolumes(move.restore) && move.restore.stack !== stack : usesOldCopy(move);
   const later = movesOf(tables).filter((entry) => entry.createRevision > createRevision);
   if (later.some(({ record: move }) => services.has(move.service) && replacesData(move))) return true;
 

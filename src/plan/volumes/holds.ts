@@ -9,7 +9,7 @@ import { marker } from '#model/databases/marker.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { explainMixedData } from './mixed-data.ts';
-import { holdsMixedData } from './move-record.ts';
+import { holdsMixedData, replacesVolumes } from './move-record.ts';
 import type { SlotId, Subject } from './shared.ts';
 import { isReplicated } from './replicated.ts';
 
@@ -175,10 +175,11 @@ function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold |
  * Returns the hold that keeps slots stopped during a restore; undefined if they may run. A slot whose data is on no
  * node would start with empty volumes, so it is held from the beginning. For a replicated service, all slots are held.
  */
-function holdOfRestore(tables: ClusterTables, move: Move, { as, holds }: Restore): Hold | undefined {
+function holdOfRestore(tables: ClusterTables, move: Move, restore: Restore): Hold | undefined {
   const { from, phase = 'pending', service, slots = [], to, volumes = [] } = move;
-  const hasNoData = as === undefined && !tables.nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
-  if (!hasNoData && (!holds || phase === 'failed' || phase === 'cancelled')) return undefined;
+  const hasNoData =
+    replacesVolumes(restore) && !tables.nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
+  if (!hasNoData && (!restore.holds || phase === 'failed' || phase === 'cancelled')) return undefined;
   const isSwitched = phase === 'starting';
   const wholeService = isReplicated(tables, service) && { service };
   return {

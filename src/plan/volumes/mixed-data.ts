@@ -2,7 +2,7 @@
 import type { Move } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { hasEnded, holdsMixedData, movesOf, movesWith } from './move-record.ts';
+import { hasEnded, holdsMixedData, movesOf, movesWith, replacesVolumes } from './move-record.ts';
 
 /** Checks whether a failed restore keeps this stack stopped. */
 export function hasMixedData(tables: Pick<ClusterTables, 'moves'>, stack: string | undefined): boolean {
@@ -13,7 +13,7 @@ export function hasMixedData(tables: Pick<ClusterTables, 'moves'>, stack: string
 /** Returns the moves that replace data of a stack, also that of a single service. The oldest comes first. */
 function restoresOf(tables: ClusterTables, stack: string): Move[] {
   const replacesData = ({ restore, service }: Move): boolean =>
-    !!restore && restore.as === undefined && (restore.stack ?? tables.services.get(service)?.record.stack) === stack;
+    !!restore && replacesVolumes(restore) && (restore.stack ?? tables.services.get(service)?.record.stack) === stack;
   return movesOf(tables)
     .map(({ record }) => record)
     .filter(replacesData);

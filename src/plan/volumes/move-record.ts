@@ -9,6 +9,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { SlotId } from './shared.ts';
 
 export type MovePhase = NonNullable<Move['phase']>;
+type RestoredPath = NonNullable<NonNullable<Move['restore']>['path']>;
 type Tables = Pick<ClusterTables, 'orders'>;
 
 export function slotName({ service, slot }: SlotId): string {
@@ -27,6 +28,11 @@ export function isBeforeSwitch(move: Move): boolean {
 /** Checks whether a move copies nothing, and makes the marked copy on its target current. */
 export function usesOldCopy({ trigger }: Move): boolean {
   return trigger === 'revert' || trigger === 'choose';
+}
+
+/** Checks whether a restore replaces whole volumes that are in use, for which their consumers stop. */
+export function replacesVolumes({ as, path }: NonNullable<Move['restore']>): boolean {
+  return as === undefined && path === undefined;
 }
 
 export function concerns(move: Move, slot: SlotId): boolean {
@@ -79,9 +85,10 @@ export function activeMoveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId)
 
 /**
  * Returns the failed moves that no later one has followed, and that no operator has cancelled since. `moves`: oldest
- * first.
+ * first. The restore of a single path does not count: it leaves nothing to fix, and fixes no earlier failure.
  */
-export function failedMoves(moves: readonly Move[]): Move[] {
+export function failedMoves(all: readonly Move[]): Move[] {
+  const moves = all.filter(({ restore }) => !restore?.path);
   const isLast = (move: Move): boolean => !moves.slice(moves.indexOf(move) + 1).some((other) => concerns(other, move));
   return moves.filter((move) => move.phase === 'failed' && move.desired !== 'cancelled' && isLast(move));
 }
@@ -179,6 +186,7 @@ export function explainMove(tables: Tables, move: Move): Explained {
   const about = { volume: slotName(move), from, to };
   if (move.copy_as !== undefined)
     return explain('cloning', { volume: move.volumes?.[0] ?? '', name: move.copy_as, to, phase, problem });
+  if (move.restore?.path && hasEnded(move)) return explainEndOfPath(move, move.restore.path);
   if (move.restore) {
     const { as, held_revision: heldRevision, holds, mismatch, revision, snapshot } = move.restore;
     const restoreDetails = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
@@ -202,12 +210,28 @@ export function explainMove(tables: Tables, move: Move): Explained {
       copied_bytes,
       problem,
       revision: awaitedRevision,
+      path: move.restore.path?.in_container,
     });
   }
   if (phase === 'done') return explain('move_done', { ...about, bytes, stop_s });
   if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });
   if (usesOldCopy(move) && phase === 'preparing') return explain('moving', { ...about, phase: 'checking', problem });
   return explain('moving', { ...about, phase, pass, bytes, copied_bytes, bytes_per_s, expected_stop_s, problem });
+}
+
+/** Explains how the restore of a file or directory has ended. */
+function explainEndOfPath(move: Move, { in_container: path, result }: RestoredPath): Explained {
+  const { phase, problem, restore, volumes: [source = ''] = [] } = move;
+  const details = { volume: slotName(move), path, problem };
+  if (phase !== 'done') return explain('path_restore_failed', { ...details, phase });
+  return explain('path_restored', {
+    ...details,
+    source,
+    backup_at: restore?.snapshot?.at,
+    content: restore?.snapshot?.content,
+    outcome: result?.has_changed === false ? 'unchanged' : 'changed',
+    kept_in: result?.kept_in,
+  });
 }
 
 /** Returns the phase of a restore, or what it waits for in that phase. */

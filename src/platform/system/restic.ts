@@ -340,7 +340,9 @@ export class Restic {
       ...(version.startsWith('0.14.') ? [] : ['--sparse']),
     ];
     // restic takes only one kind of filter.
-    const filters = excluded?.map((pattern) => `--exclude=${pattern}`) ?? paths.map((path) => `--include=${path}`);
+    const filters =
+      excluded?.map((pattern) => `--exclude=${pattern}`) ??
+      paths.map((path) => `--include=${path.replaceAll(/[*?[\\]/g, '\\$&')}`);
     await this.#runOrThrow('restore from', ['restore', id, ...flags, ...filters], options);
   }
 

@@ -137,14 +137,16 @@ export const dataTexts: CommandTexts = {
     text: [
       'For a stack, replace all its volumes and databases with those of one backup. The whole stack stops, and starts when all data is in place.',
       'For a service, replace only its data. The command asks first. The service runs until the backup is read, and then stops briefly. The replaced data, with all later writes, is kept as VOLUME.outdated-TIME.',
-      'To get back only some files or rows, restore into a new volume with --as. To read replaced data, copy it into a new volume with `volume copy`. `explain restore-files` and `explain restore-rows` show how to read the new volume from any machine, without SSH.',
+      'With --path, restore only a file or a directory while the app runs. Without an ID, it is from the newest backup that has it. Files that the backup lacks stay, and those that it replaces are kept in VOLUME.outdated-TIME.',
+      'To get back only some rows, restore into a new volume with --as. To read replaced data, copy it into a new volume with `volume copy`. `explain restore-files` and `explain restore-rows` show how to read the new volume from any machine, without SSH.',
     ].join('\n'),
     args: { 'service|stack': `${replica}; or a stack`, id: backup.id },
     examples: {
       'Restore an app from its newest backup': 'backup restore shop',
       'Return to the data and the deployment of yesterday': 'backup restore shop --at 1d --with-deployment',
       'Restore one service': 'backup restore shop-db',
-      'Get single files or rows of two hours ago, and replace nothing': 'backup restore shop-db --at 2h --as old',
+      'Get a deleted file back': 'backup restore shop --path /data/uploads/logo.png',
+      'Get rows of two hours ago, and replace nothing': 'backup restore shop-db --at 2h --as old',
       'Restore on another node, after a machine was lost': 'backup restore shop-db --machine-is-off',
     },
     guides: ['restore'],

@@ -5,6 +5,7 @@ import { describeInstant } from '#model/backups/words.ts';
 import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
+import { RestorePath } from '#dashboard/pages/volumes/restore-path.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
@@ -32,7 +33,7 @@ export function StackBackups({ stack }: { stack: string }) {
         }
         columns={[
           { title: 'Time', cell: ({ at }) => <Time at={at} /> },
-          { title: 'ID', kind: 'detail', cell: ({ backup_id: id }) => <code>{id}</code> },
+          { title: 'ID', kind: 'detail', cell: ({ backup_id: id }) => <code className="whole">{id}</code> },
           { title: 'State', cell: (backup) => <State {...backup} /> },
           {
             title: 'Instant',
@@ -47,6 +48,11 @@ export function StackBackups({ stack }: { stack: string }) {
               backup.state === 'complete' && (
                 <>
                   <Verify backup={backup} />
+                  <RestorePath
+                    subject={`stack/${stack}`}
+                    stack={stack}
+                    backup={{ id: backup.backup_id, at: backup.at }}
+                  />
                   <Restore backup={backup} />
                 </>
               ),

@@ -10,6 +10,7 @@ import { SelectField } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+import { RestorePath } from './restore-path.tsx';
 
 type Backups = ResultOf<'listBackups'>[number];
 
@@ -107,6 +108,7 @@ const started = (title: string, progress: string) => () => (
 /** Shows the actions on a slot's backups, such as the restore of a chosen one. */
 function Actions({ backups, warning }: { backups: Backups; warning: string | undefined }) {
   const [chosen, setChosen] = useState<string>();
+  const [backupOfPath, setBackupOfPath] = useState('');
   const { damaged = [], incomplete, snapshots, stack } = backups;
   const slots = slotOf(backups);
   const snapshot = chosen ?? snapshots[0]?.id;
@@ -169,6 +171,16 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
           >
             {choice}
           </Action>
+          {backups.backup_content !== 'dump' && (
+            <RestorePath subject={slots} stack={stack} backup={snapshots.find(({ id }) => id === backupOfPath)}>
+              <SelectField
+                label="Backup"
+                options={[{ value: '', label: 'The newest that has it' }, ...options]}
+                value={backupOfPath}
+                onChange={({ target }) => setBackupOfPath(target.value)}
+              />
+            </RestorePath>
+          )}
           <Action
             label="Restore"
             look="danger"

@@ -105,4 +105,18 @@ const backUpAndRestoreStack: Tour = async (ops, context) => {
     snapshots: snapshots.map((snapshot) => ({ ...snapshot, run: 'wiki/whole' })),
   });
   assert.equal((await ops.verifyStackBackup(context, { stack: 'wiki' })).length, 1);
+
+  const file = { subject: 'stack/wiki', backup: 'whole', path: '/data//pages/../home.md' };
+  await assert.rejects(ops.restorePath(context, file), { code: 'unconfirmed' });
+  await assert.rejects(ops.restorePath(context, { ...file, path: 'home.md' }), /is relative/);
+  await assert.rejects(ops.restorePath(context, { ...file, path: '/data/../etc' }), /in none of its volumes/);
+  const { move: ofPath } = await ops.restorePath(context, { ...file, confirm: true });
+  const { restore } = ofPath;
+  assert.deepEqual([restore?.parts[0]?.snapshot, restore?.path?.in_volume], ['5f0c1a2e', '/home.md']);
+  await assert.rejects(ops.restorePath(context, { subject: 'wiki-app', path: '/data' }), /is under way/);
+
+  await put('move', ['wiki-app', ofPath.move_id], { ...ofPath, phase: 'failed', ended_at: at });
+  await ops.cancelActivity(context, { kind: 'move', name: 'wiki-app/0' });
+  const dismissed = (await readRecords(context, 'move')).find(({ move_id: id }) => id === move.move_id);
+  assert.equal(dismissed?.desired, 'cancelled');
 };

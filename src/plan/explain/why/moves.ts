@@ -12,7 +12,7 @@ export function explainMoves(why: Why, isSelected: (move: Move) => boolean): voi
   for (const move of moves.filter((move) => isSelected(move) && !hasEnded(move))) {
     const slots = (move.slots ?? [move]).map(slotName).join(', ');
     answer.actual.push(explainMove(tables, move).message);
-    if (usesOldCopy(move) || move.copy_as !== undefined) continue;
+    if (usesOldCopy(move) || move.copy_as !== undefined || move.restore?.path) continue;
     if (move.stopped_at === undefined)
       why.follow(`the controller stops ${slots} for the last pass`, 'when the difference is small');
     if (isBeforeSwitch(move))

@@ -1,0 +1,164 @@
+// Restores of single files into a directory in use, with real restic in its sandbox. Needs root.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import fs from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { Copies } from '#agent/volumes/orders/copies.ts';
+import type { OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
+import { Marks } from '#agent/volumes/orders/marks.ts';
+import type { VolumeOrder } from '#model/core/generated.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { systemClock as clock } from '#platform/time/clock.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { backupHandlers } from './index.ts';
+import { mergeFiles, type Trees } from './merge-files.ts';
+import type { BackupParts } from './session.ts';
+
+/** An app with the directory `data`. `outside` is beside it, and must stay as it is. */
+function appOn(t: TestContext) {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'photoncloud-restore-path-')));
+  t.after(() => rmSync(root, { recursive: true }));
+  const source = join(root, 'data');
+  const location = join(root, 'target');
+  for (const name of ['data', 'target', 'restic-cache', 'outside']) mkdirSync(join(root, name));
+  const sh = (script: string): string => execFileSync('sh', ['-ec', script], { cwd: source, encoding: 'utf8' });
+  sh('echo secret >../outside/file');
+
+  const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
+  const usersOf = () => [];
+  const grantOf = () => ({ service: 'web', access: [`write:${source}`] });
+  const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf, grantOf });
+  const parts: Partial<BackupParts> = {
+    askKeys: async () => ({ keys: { password: 'secret' }, secrets: [] }),
+    clock,
+    config: { data_dir: root, policy: {} } as BackupParts['config'],
+    memory: { root } as BackupParts['memory'],
+  };
+  const tools: Partial<OrderTools> = { grantOf, marks, usersOf, ordersOf: () => [] };
+  const handlers = backupHandlers(parts as BackupParts, tools as OrderTools, copies);
+
+  let count = 0;
+  const run = async (task: 'backup' | 'restore', more: Partial<VolumeOrder> = {}): Promise<Progress> => {
+    const order: VolumeOrder = {
+      node_id: 'n1',
+      order_id: `order-${(count += 1)}`,
+      owner: 'move/web/1',
+      task,
+      volumes: [{ source, service: 'web' }],
+      app: { service: 'web', slot: 0, run: { image: 'built' } },
+      repository: { target: 'disk', path: 'web', storage: { type: 'directory', location } },
+      ...more,
+    };
+    return (await handlers[task]?.run({ order, signal: t.signal, report: () => undefined })) ?? {};
+  };
+  return {
+    root,
+    sh,
+    backUp: async (): Promise<string> => (await run('backup')).snapshot?.id ?? assert.fail('no snapshot'),
+    restore: (path: string, fallbacks: string[] = []) =>
+      run('restore', { step: 'prepare', path: { in_volume: path, fallbacks } }),
+    /** Returns each file below a directory with its content, and each symlink with its target. */
+    files: (directory = '.'): string[] =>
+      sh(
+        `cd ${directory}; find . -type l -printf '%P->%l\\n' -o -type f -printf '%P=' -exec cat {} ';' | LC_ALL=C sort`,
+      )
+        .split('\n')
+        .filter(Boolean),
+  };
+}
+
+for (const release of ["the system's", 'the latest'])
+  test(`with ${release} restic, a deleted file returns alone from the newest backup that has it, with its owners and modes`, async (t) => {
+    const programs = process.env['PATH'];
+    t.after(() => (process.env['PATH'] = programs));
+    if (release === 'the latest') process.env['PATH'] = `${dirname(condaProgram('restic'))}:${programs}`;
+    const app = appOn(t);
+    const name = String.raw`[a]* ?\ ä`;
+    app.sh(`mkdir -m 750 up; echo one >'up/${name}'; echo other >'up/ab c ä'; chmod 640 up/*; chown -R 33:34 up`);
+    const oldest = await app.backUp();
+    app.sh(`echo two >'up/${name}'`);
+    const older = await app.backUp();
+    app.sh('rm -r up; echo newer >new');
+    await app.backUp();
+
+    await assert.rejects(app.restore(`/up/${name}`), { code: 'not_found' });
+    await assert.rejects(app.restore('/up/*', [older]), /is not in the backup \w+ or in 1 earlier one/);
+    const { restored_path: result, snapshot } = await app.restore(`/up/${name}`, [older, oldest]);
+    assert.deepEqual([snapshot?.id, result], [older, { has_changed: true, kept_in: [] }]);
+    assert.deepEqual(app.files(), ['new=newer', `up/${name}=two`]);
+    assert.equal(app.sh("stat -c '%a %u:%g' up up/*; stat -c %h up/*"), '750 33:34\n640 33:34\n1\n');
+    assert.equal(app.sh('ls -A .. | grep -c -e scratch -e outdated || true'), '0\n');
+  });
+
+test('a directory is merged: newer files stay, and replaced ones are kept outside the volume', async (t) => {
+  const app = appOn(t);
+  app.sh(`mkdir -p up/sub up/gone; for name in same sub/changed gone/file typed ../top; do echo saved >up/$name; done
+    echo saved >up/"$(printf '\\377')"`);
+  await app.backUp();
+  app.sh(`cd up; rm -r gone typed "$(printf '\\377')"; mkdir typed
+    for name in new sub/changed typed/file ../top; do echo later >$name; done`);
+
+  const { kept_in: [kept = '', other] = [] } = (await app.restore('/up')).restored_path ?? {};
+  const restored = ['gone/file', 'same', 'sub/changed', 'typed', '\ufffd'].map((name) => `up/${name}=saved`);
+  assert.deepEqual(app.files(), ['top=later', 'up/new=later', ...restored].sort());
+  assert.deepEqual([app.files(kept), other], [['up/sub/changed=later', 'up/typed/file=later'], undefined]);
+  assert.equal(app.sh(`stat -c %a ${kept}`), '700\n');
+  assert.deepEqual((await app.restore('/up')).restored_path, { has_changed: false, kept_in: [] });
+});
+
+test('no symlink of the volume or of the backup, and no path, leads a restore out of the volume', async (t) => {
+  const app = appOn(t);
+  const outside = `${app.root}/outside`;
+  app.sh(`mkdir dir; echo saved >dir/file; echo saved >file; echo saved >pipe; ln -s ${outside} link`);
+  await app.backUp();
+  app.sh(`rm -r dir file link pipe; ln -s ${outside} dir; ln -s ${outside}/file file; mkdir link; mkfifo pipe`);
+
+  await assert.rejects(app.restore('/dir/file'), /"dir" on the way to it is now a symlink/);
+  for (const path of ['/link/file', '/../outside/file']) await assert.rejects(app.restore(path), { code: 'not_found' });
+  const [kept] = (await app.restore('/')).restored_path?.kept_in ?? [];
+  assert.deepEqual(app.files(), ['dir/file=saved', 'file=saved', `link->${outside}`, 'pipe=saved']);
+  assert.deepEqual(app.files(kept), [`dir->${outside}`, `file->${outside}/file`]);
+  assert.deepEqual(app.files(outside), ['file=secret']);
+});
+
+test('an app that swaps a directory for a symlink after any check gets nothing written or moved outside', async (t) => {
+  const { lstat } = fs;
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
+  let afterCheck = (): unknown => undefined;
+  t.mock.method(fs, 'lstat', (path: Buffer) => lstat(path).finally(() => afterCheck()));
+  syncBuiltinESMExports();
+
+  for (const swapAt of [1, 2, 3, 4]) {
+    const { files, root, sh } = appOn(t);
+    sh('mkdir -p dir ../restored/dir ../kept; echo later >dir/file; echo saved >../restored/dir/file');
+    let checks = 0;
+    afterCheck = () => (checks += 1) === swapAt && sh('mv dir moved; ln -s ../outside dir');
+
+    const trees: Trees = { restored: `${root}/restored`, live: `${root}/data`, kept: (use) => use(`${root}/kept`) };
+    await mergeFiles(trees, [Buffer.from('dir'), Buffer.from('file')], t.signal).catch(() => undefined);
+    assert.ok(checks >= swapAt);
+    assert.deepEqual(files('../outside'), ['file=secret']);
+  }
+});
+
+test('a file of a database is refused, and a directory returns without its databases and says so', async (t) => {
+  const app = appOn(t);
+  app.sh(`mkdir -p pg/global; echo 17 >pg/PG_VERSION; echo saved >pg/global/pg_control; echo saved >note
+    for name in app deleted; do sqlite3 $name.db 'CREATE TABLE rows (n)'; done; echo saved >app.db-wal`);
+  await app.backUp();
+  app.sh(
+    `rm note deleted.db app.db-wal; echo later >pg/global/pg_control; sqlite3 app.db 'INSERT INTO rows VALUES (1)'`,
+  );
+
+  for (const path of ['/app.db', '/app.db-wal', '/deleted.db', '/pg', '/pg/global/pg_control'])
+    await assert.rejects(app.restore(path), /belongs to a database/, path);
+  assert.equal((await app.restore('/')).problem, 'it leaves out 3 databases: /pg, /app.db, /deleted.db');
+  assert.equal(app.sh("ls; cat pg/global/*; sqlite3 app.db 'SELECT n FROM rows'"), 'app.db\nnote\npg\nlater\n1\n');
+});

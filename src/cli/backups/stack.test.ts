@@ -80,6 +80,14 @@ test('--path needs the name of a service only if several have that path, and tak
   await ctl('backup restore shop-db --path /data/a --yes --detach', 0, /restoring \/data\/a of shop-db\/0 on a/);
 });
 
+test('the restore of a path does not pass for a requested restore of all data', async (t) => {
+  const { context } = await start(t);
+  const ctl = (line: string, code: number, pattern: RegExp) => expect(run(context, line.split(' ')), code, pattern);
+
+  await ctl('backup restore shop-db --path /data/a --yes --detach', 0, /restoring/);
+  await ctl('backup restore shop-db --yes --detach', 2, /of the same data is under way/);
+});
+
 test('a stack with only separate backups is restored from those, and the question says how far apart they are', async (t) => {
   const { context } = await start(t, { isWhole: false });
   await expect(run(context, ['backup', 'restore', 'shop']), 2, /separate backups of its services.*within 18m/s);

@@ -248,6 +248,7 @@ function slotsOf(
 function isSameRestore({ desired, restore, service, slot, to }: Move, request: RestoreRequest): boolean {
   if (
     !restore ||
+    restore.path ||
     desired === 'cancelled' ||
     service !== request.service ||
     slot !== request.slot ||

@@ -37,6 +37,14 @@ export async function hasEntry(directory: string, [name, ...rest]: readonly Buff
   return stats.isDirectory() && within(directory, name, (held) => hasEntry(held, rest));
 }
 
+/** Checks whether a directory has something other than a directory on the way to the last of these names. */
+export async function isWayBlocked(directory: string, [name, ...rest]: readonly Buffer[]): Promise<boolean> {
+  if (!name || rest.length === 0) return false;
+  const stats = await statsOf(entryOf(directory, name));
+  if (!stats) return false;
+  return !stats.isDirectory() || within(directory, name, (held) => isWayBlocked(held, rest));
+}
+
 /**
  * Moves the restored entry at the end of these names into the live tree, or all entries without a name. A directory is
  * merged with an existing one. Returns whether anything has changed. Throws `conflict` if the way has something other

@@ -162,3 +162,14 @@ test('a file of a database is refused, and a directory returns without its datab
   assert.equal((await app.restore('/')).problem, 'it leaves out 3 databases: /pg, /app.db, /deleted.db');
   assert.equal(app.sh("ls; cat pg/global/*; sqlite3 app.db 'SELECT n FROM rows'"), 'app.db\nnote\npg\nlater\n1\n');
 });
+
+test('a symlink of the backup does not replace a directory that now has a database', async (t) => {
+  const app = appOn(t);
+  app.sh('mkdir up; ln -s elsewhere up/state');
+  await app.backUp();
+  app.sh("rm up/state; mkdir -p up/state/sub; sqlite3 up/state/sub/app.db 'CREATE TABLE rows (n)'");
+
+  for (const path of ['/', '/up/state'])
+    await assert.rejects(app.restore(path), /would replace the directory of the database \/up\/state\/sub\/app\.db/);
+  assert.equal(app.sh('ls up/state/sub'), 'app.db\n');
+});

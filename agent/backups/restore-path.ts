@@ -13,7 +13,7 @@ import { snapshotPathOf } from '#plan/backups/one-shots.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
 import { findDatabases, named, sqliteFormat } from './databases.ts';
-import { hasEntry, mergeFiles, type WithDirectory } from './merge-files.ts';
+import { hasEntry, isWayBlocked, mergeFiles, type WithDirectory } from './merge-files.ts';
 import { findOrderedSnapshot } from './restore.ts';
 import { runOnPaths, type Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
@@ -134,8 +134,16 @@ async function databasesAtPath({ path, run, volume }: Attempt, directory: OpenCo
   return databases.filter((database) => isWithin(database, path));
 }
 
-/** Deletes these databases from the scratch directory. */
+/** Deletes these databases from the scratch directory. Throws `conflict` if the rest would still displace one. */
 async function leaveOut(at: Attempt, databases: readonly string[]): Promise<void> {
+  for (const database of databases)
+    if (await isWayBlocked(at.restored.held, namesOf(database)))
+      throw new PhotonError(
+        'conflict',
+        `a file or symlink of the backup would replace the directory of the database ${named([database])}`,
+        { next: 'Name a path beside that directory, or restore all data of the service' },
+      );
+
   const shown = shownOf(at);
   const paths = [];
   for (const path of databases.flatMap(pathsOfDatabase))

@@ -113,3 +113,26 @@ test('a failure, or a database that is left out, fails the activity, and leaves 
     assert.match(activity.message, /its cause/);
   }
 });
+
+test('the advice to name a service keeps the chosen backup or time', () => {
+  const cluster = new RestoringCluster([web, appOf('shop-wiki', [{ source: 'wiki', target: '/data' }])]);
+  const adviceFor = (choice: Partial<PathRequest>): string => {
+    const refusal = request(cluster, '/data/a', choice);
+    return 'advice' in refusal ? refusal.advice : assert.fail();
+  };
+  assert.match(adviceFor({ backup: '4bba301e' }), /restore shop-web\/0 4bba301e --path/);
+  assert.match(adviceFor({ at: timestamp(0) }), /--at 1970-/);
+});
+
+test('the restore of a path fails if a restore of its volume was requested at the same moment', () => {
+  const cluster = new RestoringCluster([web]);
+  cluster.ends = () => undefined;
+  cluster.restore({ service: 'shop-web' });
+  cluster.settle();
+  start(cluster);
+
+  const [whole, ofPath] = cluster.moves();
+  assert.deepEqual([whole?.phase, ofPath?.phase], ['copying', 'failed']);
+  assert.match(ofPath?.problem ?? '', /of the same data is under way/);
+  assert.ok(cluster.orders().every(({ path }) => !path));
+});

@@ -95,11 +95,12 @@ function choosePlace(tables: ClusterTables, request: PathRequest): Place | Obsta
   const isSame = ({ inVolume, node, source }: Place): boolean =>
     node === first.node && source === first.source && inVolume === first.inVolume;
   if (places.every(isSame)) return first;
+
+  const { at, path } = request;
+  const backup = snapshotOf(tables, request, first.id) ?? request.backup;
   return {
     problem: `${places.map(({ id }) => slotName(id)).join(', ')} each have that path`,
-    ...adviceFields(
-      advise`name one: ${commandFor('restorePath', { subject: slotName(first.id), path: request.path })}`,
-    ),
+    ...adviceFields(advise`name one: ${commandFor('restorePath', { subject: slotName(first.id), backup, path, at })}`),
   };
 }
 

@@ -55,6 +55,7 @@ import {
   restoredNameOf,
   type Restore,
   type RestorePart,
+  whyBusy,
 } from './restore-request.ts';
 import { nextRevisionOf, reserve } from './target.ts';
 import {
@@ -182,6 +183,8 @@ function whyFailed(step: Step, restore: Restore, group: Group, orders: Entry<Vol
   if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target))
     return `node ${target.id} ${whyNotPlaceable(target)}`;
 
+  // Two requests can pass their checks at the same moment. The files would then go to a copy that is being replaced.
+  if (restore.path) return whyBusy(groupOfRestore(context.snapshot.tables, move, move.to), step.others)?.problem;
   return replacesVolumes(restore) ? whyUnsafeToReplace(step, restore, group, orders) : undefined;
 }
 

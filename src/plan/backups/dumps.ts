@@ -91,6 +91,7 @@ function inputOf(kind: DatabaseKind, run: Run, dump: string, { isScratch, truste
     trusted: trusted.join('\n'),
     is_scratch: isScratch,
     partial_code: partialCode,
+    unloaded_code: unloadedCode,
     base_limit: loadLimit.baseS,
     bytes_per_second: loadLimit.bytesPerS,
     is_beside_app: false,
@@ -173,7 +174,7 @@ export function replacementOf(
   const input = { ...inputOf(kind, run, dumpMount.directory, { trusted }), database, entry, kept, original };
   return {
     extract: extract === undefined ? undefined : { script: withVariables(extract, { ...input, starts_server: true }) },
-    replace: { script: withVariables(replace, { ...input, unloaded_code: unloadedCode }) },
+    replace: { script: withVariables(replace, input) },
   };
 }
 

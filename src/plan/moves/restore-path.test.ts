@@ -28,7 +28,7 @@ function request(cluster: RestoringCluster, path: string, more: Partial<PathRequ
 /** Returns the place of a path, or why it is refused. */
 function placeOf(cluster: RestoringCluster, path: string, more?: Partial<PathRequest>): string {
   const move = request(cluster, path, more);
-  return 'advice' in move ? move.problem : `${move.service} ${move.volumes}:${move.restore?.path?.in_volume}`;
+  return 'advice' in move ? move.problem : `${move.service} ${move.volumes?.join()}:${move.restore?.path?.in_volume}`;
 }
 
 function start(cluster: RestoringCluster, more?: Partial<PathRequest>): void {

@@ -1,58 +1,24 @@
 // Restores of single files into a directory in use, with real restic in its sandbox. Needs root.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { Copies } from '#agent/volumes/orders/copies.ts';
-import type { OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
-import { Marks } from '#agent/volumes/orders/marks.ts';
+import type { Progress } from '#agent/volumes/orders/handler.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
-import { diskFiles } from '#platform/system/files.ts';
-import { systemClock as clock } from '#platform/time/clock.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 import { backupHandlers } from './index.ts';
 import { mergeFiles, type Trees } from './merge-files.ts';
-import type { BackupParts } from './session.ts';
+import { appDirectory } from './testing/app-directory.ts';
 
 /** An app with the directory `data`. `outside` is beside it, and must stay as it is. */
 function appOn(t: TestContext) {
-  const root = realpathSync(mkdtempSync(join(tmpdir(), 'photoncloud-restore-path-')));
-  t.after(() => rmSync(root, { recursive: true }));
-  const source = join(root, 'data');
-  const location = join(root, 'target');
-  for (const name of ['data', 'target', 'restic-cache', 'outside']) mkdirSync(join(root, name));
-  const sh = (script: string): string => execFileSync('sh', ['-ec', script], { cwd: source, encoding: 'utf8' });
-  sh('echo secret >../outside/file');
+  const { context, newOrder, root, sh } = appDirectory(t);
+  sh('mkdir ../outside; echo secret >../outside/file');
 
-  const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
-  const usersOf = () => [];
-  const grantOf = () => ({ service: 'web', access: [`write:${source}`] });
-  const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf, grantOf });
-  const parts: Partial<BackupParts> = {
-    askKeys: async () => ({ keys: { password: 'secret' }, secrets: [] }),
-    clock,
-    config: { data_dir: root, policy: {} } as BackupParts['config'],
-    memory: { root } as BackupParts['memory'],
-  };
-  const tools: Partial<OrderTools> = { grantOf, marks, usersOf, ordersOf: () => [] };
-  const handlers = backupHandlers(parts as BackupParts, tools as OrderTools, copies);
-
-  let count = 0;
+  const handlers = backupHandlers(context, context, context.copies);
   const run = async (task: 'backup' | 'restore', more: Partial<VolumeOrder> = {}): Promise<Progress> => {
-    const order: VolumeOrder = {
-      node_id: 'n1',
-      order_id: `order-${(count += 1)}`,
-      owner: 'move/web/1',
-      task,
-      volumes: [{ source, service: 'web' }],
-      app: { service: 'web', slot: 0, run: { image: 'built' } },
-      repository: { target: 'disk', path: 'web', storage: { type: 'directory', location } },
-      ...more,
-    };
+    const order = newOrder(task, more);
     return (await handlers[task]?.run({ order, signal: t.signal, report: () => undefined })) ?? {};
   };
   return {

@@ -1,77 +1,36 @@
 // Backups of a directory with SQLite, their verification and their repair, with real restic and sqlite3.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { Copies } from '#agent/volumes/orders/copies.ts';
 import type { Progress } from '#agent/volumes/orders/handler.ts';
-import { Marks } from '#agent/volumes/orders/marks.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
-import { diskFiles } from '#platform/system/files.ts';
 import { damages } from '#platform/system/testing/damage.ts';
-import { systemClock as clock } from '#platform/time/clock.ts';
 import { backUp } from './backup.ts';
 import { maintainRepository, reportingDamage } from './maintenance.ts';
 import { prepareRestore, verify } from './restore.ts';
 import { Scratch } from './scratch.ts';
-import type { BackupContext } from './session.ts';
+import { appDirectory } from './testing/app-directory.ts';
 
 /** Its directory has two databases, and a file of another format. */
 function appOn(t: TestContext) {
-  const root = realpathSync(mkdtempSync(join(tmpdir(), 'photoncloud-verify-')));
-  t.after(() => rmSync(root, { recursive: true }));
-  const source = join(root, 'data');
-  const location = join(root, 'target');
-  for (const directory of [source, location, join(root, 'restic-cache')]) mkdirSync(directory);
-  const sh = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd: source });
+  const { context: agent, newOrder, root, sh, source } = appDirectory(t);
   sh("for name in app cache; do sqlite3 $name.db 'CREATE TABLE rows (n)'; done; head -c 4096 /dev/urandom >bolt.db");
-  const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
-  const usersOf = () => [];
-  const grantOf = () => ({
-    service: 'web',
-    access: [`write:${source}`, `write:${source}/.sqlite`, `write:${source}/.dump`],
-  });
-  const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf, grantOf });
-  const scratch = new Scratch(copies, marks, undefined);
+
+  const scratch = new Scratch(agent.copies, agent.marks, undefined);
   // Without Docker there is no named volume, so the copies of SQLite go beside the directory.
   const create = scratch.create.bind(scratch);
   scratch.create = (id, volume, beside) => create(id, { ...volume, source: resolve(source, volume.source) }, beside);
-  const config = { data_dir: root, policy: {} } as BackupContext['config'];
-  const askKeys = async () => ({ keys: { password: 'secret' }, secrets: [] });
-  const context: Partial<BackupContext> = {
-    askKeys,
-    clock,
-    config,
-    copies,
-    marks,
-    scratch,
-    usersOf,
-    ordersOf: () => [],
-    pullImage: async () => undefined,
-  };
-  let count = 0;
+  const context = { ...agent, scratch };
+
   const reports: Progress[] = [];
   const run = async (task: 'backup' | 'verify' | 'restore', more: Partial<VolumeOrder> = {}): Promise<Progress> => {
-    const order: VolumeOrder = {
-      node_id: 'n1',
-      order_id: `order-${(count += 1)}`,
-      owner: 'backup/web/0',
-      task,
-      volumes: [{ source, service: 'web' }],
-      app: { service: 'web', slot: 0, run: { image: 'built' } },
-      repository: { target: 'disk', path: 'web', storage: { type: 'directory', location } },
-      ...more,
-    };
+    const order = newOrder(task, more);
     const attempt = { order, signal: t.signal, report: (progress: Progress) => void reports.push(progress) };
-    if (order.maintenance) return maintainRepository(context as BackupContext, attempt, order.maintenance);
+    if (order.maintenance) return maintainRepository(context, attempt, order.maintenance);
     try {
-      return await reportingDamage({ backup: backUp, verify, restore: prepareRestore }[task])(
-        context as BackupContext,
-        attempt,
-      );
+      return await reportingDamage({ backup: backUp, verify, restore: prepareRestore }[task])(context, attempt);
     } finally {
       if (task !== 'restore') await scratch.remove(() => true);
     }

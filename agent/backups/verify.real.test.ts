@@ -9,6 +9,7 @@ import type { VolumeOrder } from '#model/core/generated.ts';
 import { damages } from '#platform/system/testing/damage.ts';
 import { backUp } from './backup.ts';
 import { maintainRepository, reportingDamage } from './maintenance.ts';
+import { Pauses } from './pause.ts';
 import { prepareRestore, verify } from './restore.ts';
 import { Scratch } from './scratch.ts';
 import { appDirectory } from './testing/app-directory.ts';
@@ -22,7 +23,7 @@ function appOn(t: TestContext) {
   // Without Docker there is no named volume, so the copies of SQLite go beside the directory.
   const create = scratch.create.bind(scratch);
   scratch.create = (id, volume, beside) => create(id, { ...volume, source: resolve(source, volume.source) }, beside);
-  const context = { ...agent, scratch };
+  const context = { ...agent, pauses: new Pauses(agent, agent), scratch };
 
   const reports: Progress[] = [];
   const run = async (task: 'backup' | 'verify' | 'restore', more: Partial<VolumeOrder> = {}): Promise<Progress> => {

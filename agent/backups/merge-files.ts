@@ -1,11 +1,13 @@
 // Moves restored files into a volume, while a hostile app may change it.
 // Guarantees: follows no symlink, opens only directories and regular files, and neither overwrites nor deletes an entry
-// of the volume: a replaced one moves out of it. Each file appears whole, with its owner and mode.
+// of the volume: a replaced one moves out of it. Each file appears whole, with its owner and mode. If the file system can
+// exchange two entries, a replaced one is never absent.
 import { constants, createReadStream, type Stats } from 'node:fs';
 import { link, lstat, mkdir, open, readdir, readlink, rename } from 'node:fs/promises';
 import { withRegularFile } from '#agent/grants/host-paths.ts';
 import { fileId } from '#agent/volumes/sent-archive.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { tryExchange } from '#platform/system/exchange.ts';
 import { unlessMissing } from '#platform/system/files.ts';
 
 /** Calls `use` with a path that leads to a directory while it is open. */
@@ -77,11 +79,29 @@ async function mergeEntry(trees: Trees, name: Buffer, rest: readonly Buffer[], s
       next: 'Rename that, or restore that directory itself',
     });
   if (present && (await isSame(from, saved, to, present))) return false;
-  if (present) await trees.kept((held) => rename(to, entryOf(held, name)));
 
-  // If the app has put data there meanwhile, both calls fail.
-  await (saved.isDirectory() ? rename(from, to) : link(from, to));
+  if (present) await trees.kept((held) => replace(from, saved, to, entryOf(held, name)));
+  else await add(from, saved, to);
   return true;
+}
+
+/** Puts a restored entry at a free name. Throws if the app has put data there meanwhile. */
+function add(from: Buffer, saved: Stats, to: Buffer): Promise<void> {
+  return saved.isDirectory() ? rename(from, to) : link(from, to);
+}
+
+/**
+ * Puts a restored entry in the place of `to`, which moves to `kept`. A hard link and a rename would lose a file that the
+ * app saves between them.
+ */
+async function replace(from: Buffer, saved: Stats, to: Buffer, kept: Buffer): Promise<void> {
+  // The app's entry must never be in the restored tree, which is deleted after a crash.
+  await rename(from, kept);
+  if (await tryExchange(kept, to)) return;
+
+  await rename(kept, from);
+  await rename(to, kept);
+  await add(from, saved, to);
 }
 
 /** Calls `use` with a subdirectory of the trees. */

@@ -1,5 +1,6 @@
 // Restores of single files into a directory in use, with real restic in its sandbox. Needs root.
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { dirname } from 'node:path';
@@ -37,11 +38,34 @@ function appOn(t: TestContext) {
   };
 }
 
+/** Calls `after` each time that one of these functions of the file system has returned, until the test ends. */
+function afterCalls(t: TestContext, names: readonly ('link' | 'lstat' | 'rename')[], after: () => unknown): void {
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
+  for (const name of names) {
+    const original: (from: Buffer, to: never) => Promise<unknown> = fs[name];
+    t.mock.method(fs, name, (from: Buffer, to: never) => original(from, to).finally(after));
+  }
+  syncBuiltinESMExports();
+}
+
+function preferPrograms(t: TestContext, directory: string): void {
+  const programs = process.env['PATH'];
+  t.after(() => (process.env['PATH'] = programs));
+  process.env['PATH'] = `${directory}:${programs}`;
+}
+
+const treesIn = (root: string): Trees => ({
+  restored: `${root}/restored`,
+  live: `${root}/data`,
+  kept: (use) => use(`${root}/kept`),
+});
+
 for (const release of ["the system's", 'the latest'])
   test(`with ${release} restic, a deleted file returns alone from the newest backup that has it, with its owners and modes`, async (t) => {
-    const programs = process.env['PATH'];
-    t.after(() => (process.env['PATH'] = programs));
-    if (release === 'the latest') process.env['PATH'] = `${dirname(condaProgram('restic'))}:${programs}`;
+    if (release === 'the latest') preferPrograms(t, dirname(condaProgram('restic')));
     const app = appOn(t);
     const name = String.raw`[a]* ?\ ä`;
     app.sh(`mkdir -m 750 up; echo one >'up/${name}'; echo other >'up/ab c ä'; chmod 640 up/*; chown -R 33:34 up`);
@@ -92,14 +116,8 @@ test('no symlink of the volume or of the backup, and no path, leads a restore ou
 });
 
 test('an app that swaps a directory for a symlink after any check gets nothing written or moved outside', async (t) => {
-  const { lstat } = fs;
-  t.after(() => {
-    t.mock.restoreAll();
-    syncBuiltinESMExports();
-  });
   let afterCheck = (): unknown => undefined;
-  t.mock.method(fs, 'lstat', (path: Buffer) => lstat(path).finally(() => afterCheck()));
-  syncBuiltinESMExports();
+  afterCalls(t, ['lstat'], () => afterCheck());
 
   for (const swapAt of [1, 2, 3, 4]) {
     const { files, root, sh } = appOn(t);
@@ -107,11 +125,49 @@ test('an app that swaps a directory for a symlink after any check gets nothing w
     let checks = 0;
     afterCheck = () => (checks += 1) === swapAt && sh('mv dir moved; ln -s ../outside dir');
 
-    const trees: Trees = { restored: `${root}/restored`, live: `${root}/data`, kept: (use) => use(`${root}/kept`) };
-    await mergeFiles(trees, [Buffer.from('dir'), Buffer.from('file')], t.signal).catch(() => undefined);
+    await mergeFiles(treesIn(root), [Buffer.from('dir'), Buffer.from('file')], t.signal).catch(() => undefined);
     assert.ok(checks >= swapAt);
     assert.deepEqual(files('../outside'), ['file=secret']);
   }
+});
+
+test('a file that is replaced is never absent, even if it is now a directory', async (t) => {
+  const { files, root, sh } = appOn(t);
+  sh(`mkdir typed ../restored ../kept; echo later | tee file typed/inner
+    echo saved | tee ../restored/file ../restored/typed`);
+  const absent: string[] = [];
+  afterCalls(t, ['link', 'rename'], () =>
+    absent.push(...['file', 'typed'].filter((name) => !existsSync(`${root}/data/${name}`))),
+  );
+
+  await mergeFiles(treesIn(root), [], t.signal);
+  assert.deepEqual(absent, []);
+  assert.deepEqual(files(), ['file=saved', 'typed=saved']);
+  assert.deepEqual(files('../kept'), ['file=later', 'typed/inner=later']);
+});
+
+test('a file that the app saves by a rename after any step of its replacement is not lost', async (t) => {
+  let afterStep = (): unknown => undefined;
+  afterCalls(t, ['link', 'lstat', 'rename'], () => afterStep());
+
+  for (const saveAt of [1, 2, 3]) {
+    const { files, root, sh } = appOn(t);
+    sh('mkdir ../restored ../kept; echo later >file; echo saved >../restored/file');
+    let steps = 0;
+    afterStep = () => (steps += 1) === saveAt && sh('echo newest >new; mv new file');
+
+    await mergeFiles(treesIn(root), [], t.signal);
+    assert.deepEqual([files(), files('../kept')], [['file=saved'], ['file=newest']]);
+  }
+});
+
+test('if the exchange of two files fails, the present one is still replaced and kept', async (t) => {
+  const { files, root, sh } = appOn(t);
+  sh('mkdir ../restored ../kept ../bin; ln -s /bin/false ../bin/perl; echo later >file; echo saved >../restored/file');
+  preferPrograms(t, `${root}/bin`);
+
+  await mergeFiles(treesIn(root), [], t.signal);
+  assert.deepEqual([files(), files('../kept')], [['file=saved'], ['file=later']]);
 });
 
 test('a file of a database is refused, and a directory returns without its databases and says so', async (t) => {

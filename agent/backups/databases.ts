@@ -17,6 +17,8 @@ export interface Databases {
   servers: DatabaseFiles[];
   /** Whether those are in use. */
   areInUse: boolean;
+  /** The data directories of all servers, in use or not. */
+  allServers: DatabaseFiles[];
   /** The data directories of MongoDB. Only its official image gets a dump. */
   mongo: SqliteFile[];
   /** The main files of SQLite. */
@@ -25,13 +27,21 @@ export interface Databases {
   broken: SqliteFile[];
   /** Other files that have a journal of SQLite, but not its header. They may be encrypted. */
   doubtful: SqliteFile[];
+  /** The directories of LevelDB and RocksDB, and the files of Bolt. They get no dump. */
+  keyValue: SqliteFile[];
 }
 
 export type SqliteFile = Omit<DatabaseFiles, 'kind'>;
-type FileRole = 'broken' | 'doubtful' | 'mongo' | 'sqlite';
+type FileRole = 'broken' | 'doubtful' | 'keyValue' | 'mongo' | 'sqlite';
 
 /** Each data directory of MongoDB has it. */
 const mongoFile = 'WiredTiger';
+/** Each directory of LevelDB or RocksDB has this file, which names its manifest. */
+const levelFile = { name: 'CURRENT', header: Buffer.from('MANIFEST-') };
+/** It follows the header of the first page. */
+const boltMagic = { offset: 16, bytes: Buffer.from('edda0ced', 'hex') };
+/** Enough to recognize each format. */
+const beginningBytes = 20;
 
 /** Each level keeps a directory open. */
 export const maxLevels = 64;
@@ -57,7 +67,7 @@ export async function findDatabases(
 ): Promise<Databases> {
   const used: DatabaseFiles[] = [];
   const stopped: DatabaseFiles[] = [];
-  const found: Record<FileRole, SqliteFile[]> = { mongo: [], sqlite: [], broken: [], doubtful: [] };
+  const found: Record<FileRole, SqliteFile[]> = { mongo: [], sqlite: [], broken: [], doubtful: [], keyValue: [] };
   let pathCharacters = 0;
   const note = <T extends SqliteFile>(list: T[], database: T): void => {
     pathCharacters += database.source.length + database.below.length;
@@ -67,12 +77,15 @@ export async function findDatabases(
 
   const searchFile = async (held: string, { below, source }: SqliteFile, name: string): Promise<void> => {
     const file = { source, below: `${below}/${name}` };
-    if (await isSqlite(`${held}/${name}`)) return note(found.sqlite, file);
+    const format = await formatOf(held, name);
+    if (format === 'sqlite') return note(found.sqlite, file);
     if (wasSqlite(file)) return note(found.broken, file);
     if (name === mongoFile) return note(found.mongo, { source, below });
+    if (format === 'level') return note(found.keyValue, { source, below });
+    if (format === 'bolt') return note(found.keyValue, file);
 
     const main = await mainFileOf(held, name);
-    if (main === undefined || (await isSqlite(`${held}/${main}`))) return;
+    if (main === undefined || (await formatOf(held, main)) === 'sqlite') return;
     const mainFile = { source, below: `${below}/${main}` };
     if (!wasSqlite(mainFile)) note(found.doubtful, mainFile);
   };
@@ -98,7 +111,8 @@ export async function findDatabases(
     list.sort(
       (a, b) => volumeOrder.indexOf(a.source) - volumeOrder.indexOf(b.source) || compareTexts(a.below, b.below),
     );
-  return { ...found, servers: used.length > 0 ? used : stopped, areInUse: used.length > 0 };
+  const areInUse = used.length > 0;
+  return { ...found, servers: areInUse ? used : stopped, areInUse, allServers: [...used, ...stopped] };
 }
 
 /**
@@ -139,15 +153,27 @@ export const sqliteProblems = {
   apart: 'its SQLite databases are from different moments, so a transaction on several may be torn',
 };
 
-const isSqlite = (path: string): Promise<boolean | undefined> => hasSqliteHeader(path).catch(() => false);
+/** Returns the format of a database's file; undefined for any other file, and for one that is unreadable. */
+async function formatOf(held: string, name: string): Promise<'bolt' | 'level' | 'sqlite' | undefined> {
+  const beginning = await beginningOfCandidate(held, name).catch(() => undefined);
+  const has = (bytes: Buffer, offset = 0) => beginning?.subarray(offset, offset + bytes.length).equals(bytes);
 
-async function hasSqliteHeader(path: string): Promise<boolean | undefined> {
-  const { header, minPageBytes } = sqliteFormat;
+  if (has(sqliteFormat.header)) return 'sqlite';
+  if (has(boltMagic.bytes, boltMagic.offset)) return 'bolt';
+  return name === levelFile.name && has(levelFile.header) ? 'level' : undefined;
+}
+
+/** Reads the beginning of a regular file, if its size or name suits a database. So most files need no read. */
+async function beginningOfCandidate(directory: string, name: string): Promise<Buffer | undefined> {
+  const path = `${directory}/${name}`;
   const { size } = await lstat(path);
-  // So most files need no read. A truncated database can have any size.
-  if (size === 0 || (size % minPageBytes !== 0 && !/\.(db|sqlite3?)$/.test(path))) return false;
+  const hasWholePages = size % sqliteFormat.minPageBytes === 0;
+  // A truncated database can have any size.
+  const hasKnownName = name === levelFile.name || /\.(db|sqlite3?)$/.test(name);
+  if (size === 0 || !(hasWholePages || hasKnownName)) return undefined;
+
   return withRegularFile(path, async ({ held }) => {
     await using file = await open(held);
-    return (await file.read(Buffer.alloc(header.length))).buffer.equals(header);
+    return (await file.read(Buffer.alloc(beginningBytes))).buffer;
   });
 }

@@ -185,6 +185,32 @@ test('a file of a database is refused, and a directory returns without its datab
   assert.equal(app.sh("ls; cat pg/global/*; sqlite3 app.db 'SELECT n FROM rows'"), 'app.db\nnote\npg\nlater\n1\n');
 });
 
+test('a stopped server is left out even beside a running one', async (t) => {
+  const app = appOn(t);
+  app.sh(`for version in 17 18; do
+    mkdir -p $version/global; echo $version >$version/PG_VERSION; echo saved >$version/global/pg_control
+  done; touch 18/postmaster.pid`);
+  await app.backUp();
+  app.sh('echo later | tee */global/pg_control');
+
+  assert.equal((await app.restore('/')).problem, 'it leaves out 2 databases: /18, /17');
+  assert.equal(app.sh('cat */global/pg_control'), 'later\nlater\n');
+});
+
+test('the files of LevelDB, RocksDB and Bolt count as databases, and files with similar names do not', async (t) => {
+  const app = appOn(t);
+  const boltHeader = String.raw`\0\0\0\0\0\0\0\0\4\0\0\0\0\0\0\0\355\332\14\355\2\0\0\0`;
+  app.sh(`mkdir level plain; echo MANIFEST-000002 >level/CURRENT; printf '${boltHeader}' >bolt; truncate -s 16K bolt
+    echo saved | tee level/000003.log plain/CURRENT plain/other.db`);
+  await app.backUp();
+  app.sh('echo later | tee level/000003.log plain/*; truncate -s 32K bolt');
+
+  for (const path of ['/bolt', '/level', '/level/000003.log'])
+    await assert.rejects(app.restore(path), /belongs to a database/, path);
+  assert.equal((await app.restore('/')).problem, 'it leaves out 2 databases: /bolt, /level');
+  assert.equal(app.sh('cat level/*.log plain/*; stat -c %s bolt'), 'later\nsaved\nsaved\n32768\n');
+});
+
 test('a symlink of the backup does not replace a directory that now has a database', async (t) => {
   const app = appOn(t);
   app.sh('mkdir up; ln -s elsewhere up/state');

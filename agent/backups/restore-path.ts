@@ -113,19 +113,19 @@ async function download(at: Attempt): Promise<Snapshot> {
   });
 }
 
-/** Returns the paths of a database: a server's directory, or a file of SQLite with its journals. */
+/** Returns the paths of a database: its directory, or its file with the journals that SQLite would have. */
 const pathsOfDatabase = (database: string): string[] => ['', ...sqliteFormat.sideFiles].map((end) => database + end);
 
 /** Returns the databases that a directory has below the path. Throws `conflict` if the path is a part of one. */
 async function databasesAtPath({ path, run, volume }: Attempt, directory: OpenCopy): Promise<string[]> {
-  const { doubtful, mongo, servers, sqlite } = await findDatabases(
+  const { allServers, doubtful, keyValue, mongo, sqlite } = await findDatabases(
     { withDirectory: (_, use) => use(directory) },
     [volume],
     run.signal,
     () => false,
     (searched) => isWithin(path, searched) || isWithin(searched, path),
   );
-  const databases = [...servers, ...mongo, ...sqlite, ...doubtful].map(({ below }) => normalizePath(below));
+  const databases = [allServers, mongo, sqlite, doubtful, keyValue].flat().map(({ below }) => normalizePath(below));
 
   if (databases.flatMap(pathsOfDatabase).some((part) => isWithin(path, part)))
     throw new PhotonError('conflict', 'it belongs to a database, which single files would damage', {

@@ -10,6 +10,7 @@ import type { VolumeOrder } from '#model/core/generated.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 import { backupHandlers } from './index.ts';
 import { mergeFiles, type Trees } from './merge-files.ts';
+import { runOnPaths, type Shown } from './sandbox.ts';
 import { appDirectory } from './testing/app-directory.ts';
 
 /** An app with the directory `data`. `outside` is beside it, and must stay as it is. */
@@ -209,6 +210,27 @@ test('the files of LevelDB, RocksDB and Bolt count as databases, and files with 
     await assert.rejects(app.restore(path), /belongs to a database/, path);
   assert.equal((await app.restore('/')).problem, 'it leaves out 2 databases: /bolt, /level');
   assert.equal(app.sh('cat level/*.log plain/*; stat -c %s bolt'), 'later\nsaved\nsaved\n32768\n');
+});
+
+test('a directory returns from a snapshot of release 2.0.0, without its database', async (t) => {
+  const app = appOn(t);
+  // The paths, flags and tags of that release. They must not follow the code.
+  const volume = `/volumes/${`${app.root}/data`.replaceAll('/', '%2f')}`;
+  const script = `export RESTIC_PASSWORD=secret RESTIC_REPOSITORY=/target/web TMPDIR=/target
+    restic init --no-cache
+    restic backup --no-cache --host=photoncloud --force --tag=order=b1 --tag=sqlite -- ${volume} /sqlite`;
+  app.sh(`mkdir -p up ../copies${volume}/up; echo saved | tee up/changed up/deleted
+    sqlite3 up/app.db 'CREATE TABLE rows (n)'; cp up/app.db ../copies${volume}/up`);
+  const shown = Object.entries({ data: volume, copies: '/sqlite', target: '/target' }).map(([name, path]): Shown => {
+    const directory = `${app.root}/${name}`;
+    return { path, open: (use) => use({ held: directory, real: directory }) };
+  });
+  await runOnPaths(['sh', '-ec', script], [], { shown, signal: t.signal });
+  app.sh('rm up/deleted up/app.db; echo later >up/changed');
+
+  const { problem, snapshot } = await app.restore('/up');
+  assert.deepEqual([snapshot?.content, problem], ['sqlite', 'it leaves out 1 database: /up/app.db']);
+  assert.deepEqual(app.files(), ['up/changed=saved', 'up/deleted=saved']);
 });
 
 test('a symlink of the backup does not replace a directory that now has a database', async (t) => {

@@ -149,7 +149,7 @@ export const operationCommands = {
   listBackupTargets: ['backup target list'],
   removeBackupTarget: ['backup target delete', { name: arg, force }],
   restoreBackup: ['backup restore', { slots: arg, snapshot: optionalArg, at: option('--at'), skipDamaged: toggle('--skip-damaged'), as: option('--as'), isMachineOff: toggle('--machine-is-off') }],
-  restorePath: ['backup restore', { subject: arg, backup: optionalArg, path: requiredOption('--path'), at: option('--at') }],
+  restorePath: ['backup restore', { subject: arg, backup: optionalArg, path: requiredOption('--path'), at: option('--at'), target: option('--target') }],
   restoreRevision: ['backup restore', { slots: arg, at: option('--at'), toRevision: requiredOption('--to-revision') }],
   restoreStack: ['backup restore', { stack: arg, backup: optionalArg, at: option('--at'), withDeployment: toggle('--with-deployment'), isMachineOff: toggle('--machine-is-off') }],
   runBackup: ['backup run', { slots: arg }],

@@ -114,7 +114,7 @@ test('a failure, or a database that is left out, fails the activity, and leaves 
   }
 });
 
-test('the advice to name a service keeps the chosen backup or time', () => {
+test('the advice to name a service keeps the chosen backup, time or target', () => {
   const cluster = new RestoringCluster([web, appOf('shop-wiki', [{ source: 'wiki', target: '/data' }])]);
   const adviceFor = (choice: Partial<PathRequest>): string => {
     const refusal = request(cluster, '/data/a', choice);
@@ -122,6 +122,7 @@ test('the advice to name a service keeps the chosen backup or time', () => {
   };
   assert.match(adviceFor({ backup: '4bba301e' }), /restore shop-web\/0 4bba301e --path/);
   assert.match(adviceFor({ at: timestamp(0) }), /--at 1970-/);
+  assert.match(adviceFor({ target: 'far' }), /--target far/);
 });
 
 test('the restore of a path fails if a restore of its volume was requested at the same moment', () => {

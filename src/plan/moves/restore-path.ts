@@ -96,11 +96,12 @@ function choosePlace(tables: ClusterTables, request: PathRequest): Place | Obsta
     node === first.node && source === first.source && inVolume === first.inVolume;
   if (places.every(isSame)) return first;
 
-  const { at, path } = request;
+  const { at, path, target } = request;
   const backup = snapshotOf(tables, request, first.id) ?? request.backup;
+  const command = commandFor('restorePath', { subject: slotName(first.id), backup, path, at, target });
   return {
     problem: `${places.map(({ id }) => slotName(id)).join(', ')} each have that path`,
-    ...adviceFields(advise`name one: ${commandFor('restorePath', { subject: slotName(first.id), backup, path, at })}`),
+    ...adviceFields(advise`name one: ${command}`),
   };
 }
 

@@ -3,12 +3,15 @@ import { test } from 'node:test';
 import { archiveScript, replacementOf, scriptFor, type Work } from './dumps.ts';
 import { archiveScripts } from './scripts/archive.ts';
 
-/** Returns the variables that a script requires by `: "${NAME:?}"`, and that nothing sets. */
+/** Returns the variables that a script requires and lacks: `${NAME?}` must be set, and `${NAME:?}` also not empty. */
 function missingInputsOf(work: Work | undefined): string[] {
   assert.ok(work && 'script' in work);
-  const required = Array.from(work.script.matchAll(/"\$\{(\w+):?\?\}"/g), ([, name = '']) => name);
+  const required = [...work.script.matchAll(/"\$\{(\w+)(:?)\?\}"/g)];
   assert.notDeepEqual(required, []);
-  return required.filter((name) => !new RegExp(`^${name}=`, 'm').test(work.script));
+  return required.flatMap(([, name = '', colon]) => {
+    const assignment = new RegExp(colon ? `^${name}=(?!''$)` : `^${name}=`, 'm');
+    return assignment.test(work.script) ? [] : name;
+  });
 }
 
 test('each script of an archive gets the variables that it requires', () => {

@@ -33,6 +33,15 @@ const causes: Record<number, string> = {
   60: 'invalid certificate',
 };
 
+/**
+ * Checks whether the server has declared that it processes no request of a new HTTP/2 connection, as Caddy does while
+ * it reloads. A browser sends such a request again (RFC 9113, section 8.7), but curl 7.88 does not.
+ */
+function isRefused({ code, stderr }: { code: number | null; stderr: string }): boolean {
+  const hasResponse = /^< HTTP/m.test(stderr);
+  return code !== 0 && !hasResponse && /^\* .*GOAWAY, error=0, last_stream=0$/m.test(stderr);
+}
+
 export class Browser {
   readonly origin: string;
   readonly #laptop: Laptop;
@@ -47,16 +56,17 @@ export class Browser {
   /** Sends one request, with any result. `flags`: those of curl. */
   async request(path: string, ...flags: string[]): Promise<Reply> {
     const { netns, domain, serverIp, caFile } = this.#laptop;
-    const curl = ['curl', '--disable', '--silent', '--write-out', '%{stderr}%{http_code}'];
+    const curl = ['curl', '--disable', '--silent', '--verbose', '--write-out', '%{stderr}%{http_code}'];
     const server = ['--noproxy', '*', '--resolve', `${domain}:443:${serverIp}`, '--cacert', caFile];
     const cookies = ['--cookie', this.#cookieFile, '--cookie-jar', this.#cookieFile];
     const timeouts = ['--connect-timeout', '10', '--max-time', '120'];
     const command = [...curl, ...server, ...cookies, ...timeouts, ...flags, this.origin + path];
 
     const [enter, where] = entering(netns);
-    const { code, stdout, stderr } = await run(enter, [where, ...command]);
+    const first = await run(enter, [where, ...command]);
+    const { code, stdout, stderr } = isRefused(first) ? await run(enter, [where, ...command]) : first;
     if (code !== 0) return { status: causes[code] ?? `error ${code} of curl`, body: '' };
-    return { status: stderr, body: stdout };
+    return { status: stderr.slice(-3), body: stdout };
   }
 
   /** Follows redirects, and returns the body. Rejects unless the request succeeds. */

@@ -5,7 +5,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { databaseImages } from '#testing/database-images.ts';
 import { type Gitea, startGitea } from '#testing/gitea.ts';
 import { entering, type HostNet, inNet } from '#testing/net.ts';
-import { readRecord } from '#testing/records.ts';
+import { readRecord, readStore } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import type { CommitAttempt, StackStatus } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
@@ -185,6 +185,7 @@ async function visitPreview(stack: string, url: string): Promise<string> {
 
 test("a migration that fails only on production's rows is caught by a rehearsal, and no visitor notices", async () => {
   const containers = await productionContainers();
+  const routes = await readStore(cluster, 'ingress/');
   const visitor = cluster.first.start(
     `until [ -e /tmp/leave ]; do ${curl} http://shop.test/ 2>&1 | paste -sd ' '; sleep 0.2; done`,
   );
@@ -200,6 +201,9 @@ test("a migration that fails only on production's rows is caught by a rehearsal,
   assert.deepEqual(new Set(pages), new Set([customers.replaceAll('\n', ' ')]));
   assert.equal(await columns(), 'email');
   assert.equal(await productionContainers(), containers);
+  // A change of the routes would reload Caddy, and close each WebSocket.
+  assert.equal(routes.records.size, 1);
+  assert.deepEqual((await readStore(cluster, 'ingress/')).records, routes.records);
 });
 
 test('a change that nothing tests fails its rehearsal, even if the changed database is healthy', async () => {

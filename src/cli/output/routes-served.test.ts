@@ -10,6 +10,7 @@ import { type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { showWait } from './wait.ts';
 import { waitServices } from '#ops/apps/wait/services.ts';
+import { stackUrls } from '#ops/stacks/urls.ts';
 import { waitStack } from '#ops/stacks/wait.ts';
 import { planChanges } from '#ops/write/write.ts';
 
@@ -100,6 +101,18 @@ test('the wait for a deployment accepts that a service which is deleted afterwar
       ),
     );
   assert.deepEqual([await codeWith(['a']), await codeWith(['c'])], [0, 1]);
+});
+
+test('the routes of a rehearsal are not awaited, and have no URL', async () => {
+  const context = testContext();
+  const written = await ready(context, 'shop-b');
+  await serve(context, 2);
+  assert.equal(await wait(context, 'shop-b', written), 3);
+  assert.equal((await stackUrls(context, { stack: 'shop' })).length, 1);
+
+  await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', clone: { of: 'other', is_disposable: true } });
+  assert.equal(await wait(context, 'shop-b', written), 0);
+  assert.deepEqual(await stackUrls(context, { stack: 'shop' }), []);
 });
 
 test('apply and diff report a route that another service already has', async () => {

@@ -5,3 +5,8 @@ import type { Stack } from '#model/core/generated.ts';
 export function isWithoutInternet(record: Stack | undefined): boolean {
   return record?.clone !== undefined && !record.clone.allows_internet;
 }
+
+/** Checks whether a stack is the clone of a rehearsal. */
+export function isRehearsal(record: Stack | undefined): boolean {
+  return record?.clone?.is_disposable === true && record.clone.pull_request === undefined;
+}

@@ -127,8 +127,9 @@ export async function listServices(
   });
   const urlsOf = await readUrls(context, [...records.values()]);
   return (await readStates(context, found)).map((state) => {
-    const { kind, routes, stack } = records.get(state.service) ?? {};
-    const urls = urlsOf(routes);
+    const record = records.get(state.service);
+    const { kind, stack } = record ?? {};
+    const urls = record ? urlsOf([record]) : [];
     return {
       ...state,
       ...(urls.length > 0 && { urls }),

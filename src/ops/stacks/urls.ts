@@ -1,24 +1,26 @@
 // The URLs at which services are published.
 import type { Service } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
+import { isRehearsal } from '#model/stacks/clones.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { ingressPortsOf } from '#plan/explain/doctor/ingress.ts';
 import { defaultTls } from '#plan/ingress/cluster/https.ts';
 
 /**
- * Returns a function that lists the URLs of HTTP routes without redirects, the shortest first.
- * Any of `services` may choose the scheme of a host.
+ * Returns a function that lists the URLs of the HTTP routes of some services without redirects, the shortest first.
+ * Any of `services` may choose the scheme of a host. A rehearsal has no URLs.
  */
 export async function readUrls(
   context: OpContext,
   services: readonly Service[],
-): Promise<(routes?: Service['routes']) => string[]> {
+): Promise<(listed: readonly Service[]) => string[]> {
   const meta = await readRecord(context, 'cluster', []);
   const ingress = (await readRecords(context, 'node')).find(({ caddy }) => caddy !== undefined);
   const { plain: httpPort = installPorts.routes, secure: httpsPort } = ingress
     ? ingressPortsOf(ingress)
     : { secure: installPorts.secureRoutes };
+  const rehearsals = (await readRecords(context, 'stack')).filter(isRehearsal);
   const tlsByHost = new Map(
     services.flatMap(({ routes = [] }) => routes.flatMap(({ host, tls }) => (tls ? [[host, tls] as const] : []))),
   );
@@ -26,8 +28,10 @@ export async function readUrls(
     (tlsByHost.get(host) ?? defaultTls(host, meta)) !== 'off' && httpsPort !== undefined
       ? `https://${host}`
       : `http://${host}${httpPort === 80 ? '' : `:${httpPort}`}`;
-  return (routes = []) =>
-    routes
+  return (listed) =>
+    listed
+      .filter((service) => !rehearsals.some(({ stack }) => stack === service.stack))
+      .flatMap(({ routes = [] }) => routes)
       .flatMap(({ host, path = '', redirect }) => (host === undefined || redirect ? [] : urlOf(host) + path))
       .sort((a, b) => a.length - b.length);
 }
@@ -38,7 +42,7 @@ export async function readUrls(
  */
 export async function stackUrls(context: OpContext, { stack }: { stack: string }): Promise<string[]> {
   const services = (await readRecords(context, 'service')).filter((record) => record.stack === stack);
-  return (await readUrls(context, services))(services.flatMap(({ routes = [] }) => routes));
+  return (await readUrls(context, services))(services);
 }
 
 /** Returns the URL of the API and the dashboard: with `dashboard_host`, or else with a controller's address. */

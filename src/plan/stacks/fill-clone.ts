@@ -4,6 +4,7 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Move, Service, Stack } from '#model/core/generated.ts';
 import { requestedDatabasesOf, sqlNameOf } from '#model/databases/requests.ts';
+import { isRehearsal } from '#model/stacks/clones.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { dataVolumes, runOfSlot, volumeOfSlot } from '#model/volumes/mounts.ts';
 import { volumeAt, volumePrefixOf } from '#model/volumes/slot-volumes.ts';
@@ -76,8 +77,7 @@ function fill(context: PlanContext, entry: Entry<Stack>): Progress {
  * cannot check that itself if its author has only a role for the stack, which hides a shared server.
  */
 function whyNotRehearsable({ backup, context, entry, pairs }: Filling): string | undefined {
-  const { is_disposable: isDisposable, pull_request: pullRequest } = entry.record.clone ?? {};
-  if (!isDisposable || pullRequest !== undefined) return undefined;
+  if (!isRehearsal(entry.record)) return undefined;
 
   const unsaved = pairs
     .flatMap(({ original }) => requestedDatabasesOf(original))

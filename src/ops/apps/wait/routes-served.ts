@@ -1,12 +1,13 @@
 // Checks whether the routes of a service are served, for --wait.
 // Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the
 // service, with their passwords and own certificates; reports failed if no node has the role ingress, because waiting
-// does not change that.
+// does not change that. No node serves the routes of a rehearsal, so they are not awaited.
 import { adviceFields, adviceIn, type WithActions } from '#model/core/advice.ts';
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { isRehearsal } from '#model/stacks/clones.ts';
 import type { Claim } from '#plan/ingress/cluster/claim.ts';
 import { describeConflict, settleRoutes } from '#plan/ingress/cluster/routes.ts';
 import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
@@ -23,7 +24,7 @@ import { parseRecord } from '#model/validation/parse-entry.ts';
 
 /** Returns the store prefixes that `routeChecker` reads. */
 export function routePrefixes(clusterId: string): string[] {
-  const kinds = ['service', 'service-status', 'ingress', 'node', 'liveness'] as const;
+  const kinds = ['service', 'service-status', 'stack', 'ingress', 'node', 'liveness'] as const;
   return [keyOf(clusterId, 'cluster'), ...kinds.map((kind) => prefixOf(clusterId, kind))];
 }
 
@@ -90,6 +91,9 @@ export function routeChecker(
   return (mirror, service, progress) => {
     const serviceEntry = mirroredEntry(clusterId, mirror, 'service', service);
     if (!serviceEntry?.record.routes?.length) return progress;
+    const { stack } = serviceEntry.record;
+    if (stack !== undefined && isRehearsal(mirroredEntry(clusterId, mirror, 'stack', stack)?.record)) return progress;
+
     const edit = editCommand('service', service);
     const conditions = mirroredEntry(clusterId, mirror, 'service-status', service)?.record.conditions;
     const { claims, conflicts } = settle(mirror);

@@ -92,3 +92,21 @@ test("a table has the current version of a route's secret, and only of the route
   cluster.put('service', serviceOf('web', { routes: [{ host: 'shop.com' }] }));
   assert.equal(versions(), undefined);
 });
+
+test('a rehearsal changes no table and has no host name, but a preview is served', () => {
+  const cluster = serving({ host: 'shop.com' });
+  cluster.settle();
+  const before = cluster.tables.ingress.get('n1');
+  const addClone = (stack: string, more: { pull_request?: number } = {}): void => {
+    cluster.put('stack', { stack, clone: { of: 'shop', is_disposable: true, ...more } }, stack);
+    cluster.put('service', serviceOf(`${stack}-web`, { stack, routes: [{ host: `${stack}.shop.com` }] }));
+    cluster.settle();
+  };
+
+  addClone('shop-rehearsal');
+  assert.deepEqual(cluster.tables.ingress.get('n1'), before);
+  assert.equal(cluster.tables.statuses.get('shop-rehearsal-web')?.record.hosts, undefined);
+
+  addClone('shop-pr-1', { pull_request: 1 });
+  assert.deepEqual(hostsOf(cluster), ['shop-pr-1.shop.com acme', 'shop.com acme']);
+});

@@ -13,6 +13,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/network/rules.ts';
+import { isRehearsal } from '#model/stacks/clones.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { allocateSidecar } from '#plan/placement/sidecar-ports.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
@@ -99,7 +100,19 @@ export function planIngress(context: PlanContext): IngressPlan {
       routed.add(parseCalledName(called).service);
   }
   withdraw(context, new Set(ingressIds));
-  return { conflicts, hostsOf, isRouted: (service) => routed.has(service) };
+  return {
+    conflicts,
+    hostsOf: (service) => (isPublished(context.snapshot.tables, service) ? hostsOf(service) : { names: [] }),
+    isRouted: (service) => routed.has(service),
+  };
+}
+
+/**
+ * Checks whether the ingress nodes serve the routes of a service. Only the verify probe requests those of a rehearsal.
+ * Serving them would order a certificate and reload Caddy twice, which closes connections to all apps.
+ */
+function isPublished({ stacks }: ClusterTables, { stack }: Service): boolean {
+  return stack === undefined || !isRehearsal(stacks.get(stack)?.record);
 }
 
 /**
@@ -179,7 +192,8 @@ function settleClaims(
 ): ReturnType<typeof settleRoutes> {
   const { tables } = context.snapshot;
   const baseDomain = tables.meta?.record.base_domain;
-  const settled = settleRoutes([...tables.services.values()], tables.statuses, baseDomain, publishedOfBroken(context));
+  const services = [...tables.services.values()].filter(({ record }) => isPublished(tables, record));
+  const settled = settleRoutes(services, tables.statuses, baseDomain, publishedOfBroken(context));
   const report = (service: string, condition: ReportedCondition): void =>
     void reported.set(service, [...(reported.get(service) ?? []), condition]);
   for (const conflict of settled.conflicts) {

@@ -2,6 +2,7 @@
 // Guarantees: each request goes to the domain by HTTPS, and checks its certificate.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from '#testing/cluster.ts';
 import { entering } from '#testing/net.ts';
@@ -51,6 +52,8 @@ export class Browser {
     this.origin = `https://${laptop.domain}`;
     this.#laptop = laptop;
     this.#cookieFile = join(laptop.scratch.dir, `${randomUUID()}.cookies`);
+    // curl would warn about a missing file, after it has printed the status.
+    writeFileSync(this.#cookieFile, '');
   }
 
   /** Sends one request, with any result. `flags`: those of curl. */

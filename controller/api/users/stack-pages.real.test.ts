@@ -551,6 +551,20 @@ test('each step of the setup leads to where it is done, and a search finds an ap
   assert.equal(await cards.getAttribute('aria-label'), 'wiki');
 });
 
+test('without a backup target, a saved schedule is shown, and that no backup runs', async () => {
+  const section = page.getByRole('region', { name: 'Backup schedule' });
+  await visit('/deploy?from=file&stack=hourly');
+  await field('Compose file').fill(withVolume(1));
+  await act(page, 'Deploy');
+
+  await visit('/stacks/hourly/data');
+  await fillIn(page, 'Change the schedule', {});
+  await dialog().getByLabel('Schedule', { exact: true }).selectOption('Each hour');
+  await submit(page, 'Change the schedule');
+  await section.getByRole('definition').getByText('Each hour').waitFor();
+  await section.getByText('No backup runs until its target is added').waitFor();
+});
+
 test('one button backs up a whole app, one verifies that backup, and one restores it', async () => {
   const at = '2026-12-01T00:00:00Z';
   const run = { image: 'wiki:1', volumes: [{ source: 'wiki_data', target: '/data' }] };

@@ -90,6 +90,15 @@ test('a schedule alone makes no deployment, turns the backups on, and names a se
   await schedule(['@daily'], 0, /shop-web keeps its own schedule, @weekly/);
 });
 
+test('without a target, the schedule is shown, and that no backup runs', async (t) => {
+  const { context, deploy } = await stackProject(t);
+  await deploy(filesOf());
+  const schedule = (...args: string[]) => run(context, ['backup', 'schedule', 'shop', ...args]);
+  await expect(schedule(), 0, /^Schedule: +@daily in UTC \(default\), but no backup runs until its target is added\n/);
+  await expect(schedule('@hourly'), 0, /No backup runs until the cluster has a target: .*backup target add/);
+  await expect(schedule(), 0, /^Schedule: +@hourly in UTC, but no backup runs until its target is added\n/);
+});
+
 test('a recover that could not work is refused, and nothing is written', async (t) => {
   const local = await start(t, filesOf(), { type: 'directory', location: '/far' });
   await local.schedule(['--recover'], 2, /needs backups on S3 or SFTP, and its target is the directory far/);

@@ -35,7 +35,7 @@ export function addScheduleCommand(group: Command): void {
     });
 }
 
-function describe({ overrides, recover, schedule, target = 'a missing target' }: BackupSchedule): string {
+function describe({ overrides, recover, schedule, target }: BackupSchedule): string {
   const ages = Map.groupBy(recover, ({ max_age_s: maxAgeS }) => maxAgeS);
   const recovers = [...ages].map(([maxAgeS, services]) => {
     const names = services.map(({ service }) => service).join(', ');
@@ -45,6 +45,7 @@ function describe({ overrides, recover, schedule, target = 'a missing target' }:
 
   const withoutRecover = overrides.max_age_s === undefined ? 'off' : 'on, but no service has data';
   const origin = overrides.schedule === undefined ? ' (default)' : '';
-  const times = schedule ? `${schedule.cron} in ${schedule.time_zone}${origin}, to ${target}` : 'none';
+  const destination = target === undefined ? 'but no backup runs until its target is added' : `to ${target}`;
+  const times = schedule ? `${schedule.cron} in ${schedule.time_zone}${origin}, ${destination}` : 'none';
   return `Schedule:  ${visible(times)}\nRecover:   ${recovers.join('; ') || withoutRecover}\n`;
 }

@@ -29,7 +29,7 @@ import { redeploy, subjectOf } from './redeploy.ts';
 
 /** When a stack is backed up, and whether it is restored automatically. */
 export interface BackupSchedule {
-  /** Absent if it has no scheduled backups. */
+  /** Absent if its scheduled backups are off. Without `target`, no backup runs. */
   schedule?: { cron: string; time_zone: string };
   /** The name of the target that gets its backups. */
   target?: string;
@@ -48,7 +48,7 @@ export async function readBackupSchedule(context: OpContext, { stack }: { stack:
   await follow(findStack(context, stack), () => undefined);
   const { tables } = (await readSnapshot(context)).snapshot;
 
-  const { schedule, target } = settingsOfStack(tables, record);
+  const { desiredSchedule: schedule, target } = settingsOfStack(tables, record);
   return withoutUndefined<BackupSchedule>({
     schedule,
     target: target?.name,

@@ -22,6 +22,8 @@ export interface EffectiveBackup {
   isEnabled: boolean;
   /** Undefined if only requests start backups, or the cluster has no target. */
   schedule: Schedule | undefined;
+  /** The schedule that applies once the cluster has a target. */
+  desiredSchedule: Schedule | undefined;
   /** It gets several scheduled backups in an hour. */
   isFrequent: boolean;
   /** Undefined: after each backup. */
@@ -89,11 +91,13 @@ export function backupSettingsOf(
   // The default target is the oldest remote one. Directories come last, because they are lost with their machine.
   const rankOf = (target: BackupTarget): string => `${isRemote(target) ? 0 : 1} ${target.created_at} ${target.name}`;
   targets.sort((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1));
-  const scheduled = enabled && (targetName ?? targets[0]) ? { cron: schedule, time_zone } : undefined;
+  const desiredSchedule = enabled ? { cron: schedule, time_zone } : undefined;
+  const scheduled = (targetName ?? targets[0]) ? desiredSchedule : undefined;
 
   return {
     isEnabled: enabled,
     schedule: scheduled,
+    desiredSchedule,
     isFrequent: isFrequent(scheduled),
     verify: verify === undefined ? undefined : { cron: verify, time_zone },
     targetName,

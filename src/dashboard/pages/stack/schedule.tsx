@@ -45,7 +45,12 @@ function factsOf({ overrides, recover, schedule, target }: Schedule) {
     </p>
   ));
   const withoutRecover = overrides.max_age_s === undefined ? 'Off' : 'On, but no service has data';
-  return { Schedule: times ?? 'None', Target: target ?? 'None', Recover: ages.length > 0 ? ages : withoutRecover };
+  const withoutTarget = schedule ? 'None. No backup runs until its target is added' : 'None';
+  return {
+    Schedule: times ?? 'None',
+    Target: target ?? withoutTarget,
+    Recover: ages.length > 0 ? ages : withoutRecover,
+  };
 }
 
 function Change({ current: { overrides, recover }, stack }: { stack: string; current: Schedule }) {

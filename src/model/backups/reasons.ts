@@ -180,24 +180,47 @@ export const backupReasons = {
       advise`if the restore command has ended, run it again: ${commandFor('restoreStack', { stack, withDeployment: true })}. Any other deployment also starts the stack`,
     'notice',
   ),
+  /** `other_backup_at`: the backup of the restore is deleted, and those up to this time have no mixed data. */
   restore_mixed: row(
     {
       stack: 'text',
       move: 'text',
       backup: 'text?',
       backup_at: 'text?',
+      other_backup_at: 'text?',
+      deleted_node: 'text?',
+      services: 'number?',
       held_deployment: 'number?',
       problem: 'text?',
       next_retry: 'number?',
     },
     ({ problem = 'no reason is recorded', stack }) =>
       `${stack} stays stopped, because its restore may have replaced only a part of its data: ${problem}`,
-    (_, { backup, backup_at: at, held_deployment: heldDeployment, next_retry: nextRetry, move, stack }) => {
-      const remedy =
-        nextRetry === undefined
-          ? 'fix the cause, and finish the restore'
-          : `fix the cause; the cluster retries the restore by itself (retry ${nextRetry}). To finish it now, or from another backup`;
-      return advise`${remedy}: ${commandFor('restoreStack', { stack, backup, at, withDeployment: heldDeployment !== undefined })}. The previous data is kept. To start the stack on mixed data instead: ${commandFor('cancelActivity', { kind: 'move', name: move })}`;
+    (_, details) => {
+      const { backup, backup_at: at, deleted_node: node, move, other_backup_at: otherAt, stack } = details;
+      const cancel = commandFor('cancelActivity', { kind: 'move', name: move });
+      if (details.services === 0)
+        return advise`deploy the stack again, and then finish its restore. To dismiss this, and leave its data mixed: ${cancel}`;
+
+      const withDeployment = details.held_deployment !== undefined;
+      const command = commandFor('restoreStack', {
+        stack,
+        backup,
+        at: otherAt ?? at,
+        withDeployment,
+        isMachineOff: node !== undefined,
+      });
+
+      const check =
+        node === undefined ? 'fix the cause' : `make sure that the machine of the deleted node ${node} is off`;
+      let remedy = `${check}, and finish the restore`;
+      if (details.next_retry !== undefined)
+        remedy = `fix the cause; the cluster retries the restore by itself (retry ${details.next_retry}). To finish it now, or from another backup`;
+      else if (otherAt !== undefined) remedy = `${check}, and restore another backup, as a part of this one is deleted`;
+      else if (withDeployment) remedy += '. The cluster does not retry it, as only this command rolls the stack back';
+
+      const starts = withDeployment ? 'the current deployment, which may migrate the restored data,' : 'the stack';
+      return advise`${remedy}: ${command}. The previous data is kept. To start ${starts} on mixed data instead: ${cancel}`;
     },
     'critical',
   ),

@@ -5097,7 +5097,7 @@ export interface Move {
       number: number;
     };
     /**
-     * The data or its consumers have changed since this restore left its stack on mixed data, so the controller does not retry it.
+     * The data, its node, its consumers or its backups have changed since this restore left its stack on mixed data, so the controller does not retry it.
      */
     is_outdated?: boolean;
     /**

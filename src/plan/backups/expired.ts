@@ -4,6 +4,7 @@
 import type { Backup, BackupTarget, ExpiredBackups } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { awaitedSnapshots } from '#plan/volumes/mixed-data.ts';
 import { damagedAt, isAt, placeOf, staleIndexAt, withWork, type Work } from './damage.ts';
 import { isOwnAt } from './inherited.ts';
 import { precedesLoss } from './missing-databases.ts';
@@ -46,11 +47,14 @@ export function expiringWith(
   const share = Math.ceil(maxKeptForStacks / stacks.size);
   const keptFor = (stack: string) => [...keptRuns(tables, stack, trustedMs)].filter((run) => ownRuns.has(run));
   const runs = new Set([...stacks].flatMap((stack) => keptFor(stack).slice(0, share)));
+  const awaited = awaitedSnapshots(tables);
 
-  // Despite the slot's retention, a backup stays if it is a part of a stack's backup that stays, if it may be the only
-  // one with a volume or a missing database, or if another cluster that writes to the repository may need it.
+  // Despite the slot's retention, a backup stays if it is a part of a stack's backup that stays, if the restore of a
+  // stack needs it, if it may be the only one with a volume or a missing database, or if another cluster that writes to
+  // the repository may need it.
   const mustStay = (backup: Snapshot): boolean =>
     runs.has(backup.run ?? '') ||
+    awaited.has(backup.id) ||
     backup.last_of?.some((source) => volume.sources.includes(source)) ||
     precedesLoss(record, backup) ||
     isSpared(record, parseTimestamp(backup.at) ?? 0, trustedMs);

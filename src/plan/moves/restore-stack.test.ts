@@ -3,20 +3,21 @@ import { test } from 'node:test';
 import type { Deployment, Move, Service, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { moveActivity } from '#plan/activities/moves.ts';
+import { newestParts, newestWhole } from '#plan/backups/stack-backups.ts';
 import { serverNamed, shopService, StackCluster } from '#plan/backups/testing/stack-cluster.ts';
 import { databaseJobOf } from '#plan/databases/records.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { movesOf, withoutHold } from '#plan/volumes/move-record.ts';
 import { requestRestore } from './restore-request.ts';
-import { requestStackRestore, type StackData } from './restore-stack.ts';
+import { requestStackRestore, type StackData, type StackRestoreOptions } from './restore-stack.ts';
 
 class Cluster extends StackCluster {
-  restore(backup: StackData = this.newest(), withDeployment = false, trusted?: string[]): Move[] {
+  restore(backup: StackData = this.newest(), withDeployment = false, more: Partial<StackRestoreOptions> = {}): Move[] {
     const moves = requestStackRestore(
       createContext(this.snapshot()),
       backup,
-      { trigger: 'operator', withDeployment, trusted_databases: trusted },
+      { trigger: 'operator', withDeployment, ...more },
       [],
     );
     if ('advice' in moves) assert.fail(moves.problem);
@@ -369,6 +370,8 @@ test('the confirmation that a machine is off holds for no retry once its node ha
   const cluster = withMixedDatabases();
   const move = movesOf(cluster.tables)[0]?.record ?? assert.fail();
   const restore = { parts: [], ...move.restore, is_source_off: true };
+  const volume = cluster.tables.volumes.get('shop-web')?.get('0')?.record ?? assert.fail();
+  cluster.put('volume', { ...volume, node_id: 'n1' }, 'shop-web', '0');
   cluster.put('move', { ...move, from: 'n1', restore }, move.service, move.move_id);
   cluster.settle();
   assert.match(cluster.advice(), /retries the restore by itself/);
@@ -408,7 +411,7 @@ test('a restore trusts only the named databases, on its own servers and on share
     if (task === 'restore' || task === 'replace') loads.set(database?.name ?? 'own', trusted);
     return 'done';
   };
-  cluster.restore(undefined, false, ['app_shop_second']);
+  cluster.restore(undefined, false, { trusted_databases: ['app_shop_second'] });
   cluster.wait(60);
   assert.deepEqual(Object.fromEntries(loads), {
     own: ['app_shop_second'],
@@ -444,8 +447,8 @@ test('the stack stays stopped if its only database may be replaced, although tha
   }
 });
 
-/** Returns a cluster in which one move of a restore with its deployment has switched, and the other one has failed. */
-function withMixedVolumes(): { cluster: Cluster; backup: StackData } {
+/** Returns a cluster in which one move of a restore has switched, and the other one has failed. */
+function withMixedVolumes({ withDeployment = true } = {}): { cluster: Cluster; backup: StackData } {
   const cluster = new Cluster(services);
   cluster.deploy(1);
   cluster.backUp();
@@ -460,20 +463,107 @@ function withMixedVolumes(): { cluster: Cluster; backup: StackData } {
     if (order && cluster.phases().join() === 'stopping,stopping' && cluster.running().join() === 'other')
       cluster.delete(cluster.key('volume-order', order.node_id, order.order_id));
   };
-  cluster.restore(backup, true);
+  cluster.restore(backup, withDeployment);
   cluster.runAgents = runAgents;
   assert.deepEqual([cluster.phases(), cluster.running()], [['done', 'failed'], ['other']]);
   return { cluster, backup };
 }
 
-test('a retry restores only the volume that has not switched, and the stack still waits for its deployment', () => {
-  const { cluster } = withMixedVolumes();
+test('a retry restores only the volume that has not switched', () => {
+  const { cluster } = withMixedVolumes({ withDeployment: false });
   cluster.wait(60);
-  assert.deepEqual([cluster.phases(), cluster.running()], [['done', 'failed', 'starting'], ['other']]);
+  cluster.wait(60);
+  assert.deepEqual([cluster.phases(), cluster.running()], [['done', 'failed', 'done'], all]);
+});
 
+test('a restore with its deployment is not retried, so a later deployment does not start on the old data', () => {
+  const { cluster } = withMixedVolumes();
   cluster.deploy(3);
+  cluster.wait(7200);
   cluster.wait(60);
-  assert.deepEqual(cluster.running(), all);
+  assert.deepEqual([cluster.phases(), cluster.running()], [['done', 'failed'], ['other']]);
+  assert.match(cluster.advice(), /does not retry it.*--with-deployment.*may migrate the restored data/);
+});
+
+/** Checks that the restore of `withMixedVolumes` gets no retry, and that its advice promises none. */
+function assertNoRetry(cluster: Cluster): void {
+  cluster.wait(7200);
+  assert.deepEqual([cluster.phases(), cluster.running().includes('shop-worker')], [['done', 'failed'], false]);
+  assert.doesNotMatch(cluster.advice(), /by itself/);
+}
+
+/** Checks that a restore of this backup starts the stack. */
+function assertFinishes(cluster: Cluster, backup: StackData | undefined, isMachineOff = false): void {
+  cluster.restore(backup ?? assert.fail('there is no backup'), false, { is_source_off: isMachineOff });
+  cluster.wait(60);
+  cluster.wait(60);
+  assert.ok(cluster.running().includes('shop-worker'));
+}
+
+test('the retries end if the data has moved, and a new restore finishes it there', () => {
+  const { backup, cluster } = withMixedVolumes({ withDeployment: false });
+  cluster.addNode('n1', { api_port: 9102 });
+  const volume = cluster.tables.volumes.get('shop-web')?.get('0')?.record ?? assert.fail();
+  cluster.put('volume', { ...volume, node_id: 'n1' }, 'shop-web', '0');
+  assertNoRetry(cluster);
+  assertFinishes(cluster, backup);
+});
+
+test('the retries end if the backup is deleted, and the advice names a time with another one', () => {
+  const { backup, cluster } = withMixedVolumes({ withDeployment: false });
+  const record = cluster.tables.backups.get('shop-web')?.get('0')?.record ?? assert.fail();
+  const snapshots = record.snapshots.filter(({ run }) => run !== `shop/${backup.record.backup_id}`);
+  cluster.put('backup', { ...record, snapshots }, 'shop-web', '0');
+  assertNoRetry(cluster);
+
+  const [, at] = /restore another backup.*backup restore shop --at[ =](\S+Z)/.exec(cluster.advice()) ?? assert.fail();
+  assertFinishes(cluster, newestWhole(cluster.tables, 'shop', at));
+});
+
+test('the retries end if the node is deleted, and the advice has the confirmation that its machine is off', () => {
+  const { backup, cluster } = withMixedVolumes({ withDeployment: false });
+  cluster.addNode('n1', { api_port: 9102 });
+  for (const kind of ['liveness', 'node'] as const) cluster.delete(cluster.key(kind, 'n0'));
+  assertNoRetry(cluster);
+  assert.match(cluster.advice(), /deleted node n0 is off.*backup restore shop \w+ --machine-is-off/);
+  assertFinishes(cluster, backup, true);
+});
+
+test('the retries end if the service is deleted, and a new restore finishes the rest', () => {
+  const { backup, cluster } = withMixedVolumes({ withDeployment: false });
+  cluster.delete(cluster.key('service', 'shop-web'));
+  assertNoRetry(cluster);
+  assertFinishes(cluster, backup);
+});
+
+test('if all services are deleted, the advice names no restore, as that would be refused', () => {
+  const { cluster } = withMixedVolumes({ withDeployment: false });
+  for (const name of ['shop-db', 'shop-web', 'shop-worker']) cluster.delete(cluster.key('service', name));
+  assertNoRetry(cluster);
+  assert.match(cluster.advice(), /^deploy the stack again.*activity cancel move shop-web/);
+  assert.doesNotMatch(cluster.advice(), /backup restore/);
+});
+
+test('the retention keeps the separate backups that a retry needs, until it has succeeded', () => {
+  const cluster = withSharedServer(shopService('web'), ['first', 'second']);
+  const server = cluster.tables.services.get('main')?.record ?? assert.fail();
+  cluster.put('service', { ...server, backup: { schedule: '600', keep: { last: 1 } } });
+  cluster.wait(600);
+  const parts = newestParts(cluster.tables, 'shop');
+  const dump = parts.find(({ service }) => service === 'main')?.snapshot ?? assert.fail();
+  assert.equal(dump.run, undefined);
+  const isKeptLater = (): boolean => {
+    for (let backup = 0; backup < 8; backup++) cluster.wait(600);
+    return cluster.snapshotsOf('main').some(({ id }) => id === dump.id);
+  };
+
+  recordLoads(cluster, 'failed');
+  cluster.restore({ record: { stack: 'shop' }, parts });
+  assert.equal(isKeptLater(), true);
+
+  recordLoads(cluster, 'done');
+  cluster.wait(3600);
+  assert.deepEqual([isKeptLater(), cluster.running()], [false, ['main', 'shop-web']]);
 });
 
 test('if a move fails while another one switches, the stack stays stopped, and the restore can be repeated', () => {

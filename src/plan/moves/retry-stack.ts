@@ -1,6 +1,7 @@
 // Finishes the restore of a stack that has failed after it may have replaced a part of the data (ADR 67). Pure.
 // Guarantees: a retry restores the same backups with the same rights, and only what is not in place yet. Only the newest
 // restore of a stack is retried, only while the stack is stopped on mixed data, and not over data that has changed since.
+// A retry that cannot succeed is not repeated.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Move } from '#model/core/generated.ts';
 import { withoutUndefined } from '#model/core/json.ts';
@@ -12,7 +13,14 @@ import { pastMs } from '#model/core/time.ts';
 import { pauseMs, restoreBackoff } from '#plan/core/backoff.ts';
 import { planAction, remove, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { explainMixedData, isRetried, lastAttemptOf, newestRestoreOf, nextRetryOf } from '#plan/volumes/mixed-data.ts';
+import {
+  explainMixedData,
+  isRetried,
+  lacksBackup,
+  lastAttemptOf,
+  newestRestoreOf,
+  nextRetryOf,
+} from '#plan/volumes/mixed-data.ts';
 import {
   concerns,
   hasEnded,
@@ -40,7 +48,8 @@ export function retryStackRestores(context: PlanContext): void {
 
     const unfinished = attempt.filter(({ phase }) => phase !== 'done');
     if (unfinished.length === 0) continue;
-    const isOutdated = (move: Move): boolean => hasSourceReturned(tables, move) || isUnfit(tables, move, requested);
+    const isOutdated = (move: Move): boolean =>
+      hasSourceReturned(tables, move) || isUnfit(tables, move, requested) || isFutile(context, move);
     if (isRestoredOtherwise(tables, stack, requested) || unfinished.some(isOutdated)) {
       markOutdated(context, requested);
       continue;
@@ -97,6 +106,28 @@ function isUnfit(tables: ClusterTables, { restore, service: name }: Move, reques
   );
 }
 
+/** Checks whether no retry of a move can succeed: its node, a service or a backup is deleted, or its data has moved. */
+function isFutile(context: PlanContext, move: Move): boolean {
+  const { tables } = context.snapshot;
+  const { databases = [], parts = [] } = move.restore ?? {};
+  const isDeleted = (kind: 'node' | 'service', id: string): boolean =>
+    !tables[`${kind}s`].has(id) && !tables.invalid.has(context.key(kind, id));
+  const hasMoved = ({ service, slot }: RestorePart): boolean => {
+    const node = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
+    return node !== undefined && node !== move.from;
+  };
+
+  // A move that has not ended may still succeed, and its own switch moves the data.
+  if (!hasEnded(move)) return false;
+  const services = [move.service, ...parts.map(({ service }) => service), ...databases.map(({ server }) => server)];
+  return (
+    isDeleted('node', move.to) ||
+    services.some((name) => isDeleted('service', name)) ||
+    parts.some(hasMoved) ||
+    lacksBackup(tables, move)
+  );
+}
+
 /** Checks whether a machine that was confirmed to be off has returned, with newer data. */
 function hasSourceReturned({ liveness }: ClusterTables, { from = '', restore }: Move): boolean {
   return restore?.is_source_off === true && liveness.has(from);
@@ -108,7 +139,7 @@ function markOutdated(context: PlanContext, entry: Entry<Move>): void {
   if (writtenKeys(context).has(key)) return;
 
   const restore = { parts: [], ...move.restore, is_outdated: true };
-  planAction(context, 'move_advance', key, 'its data has changed, so it is not retried', [
+  planAction(context, 'move_advance', key, 'it is outdated, so it is not retried', [
     replace(entry, { ...move, restore }),
   ]);
 }

@@ -2,7 +2,6 @@
 // Guarantees: each request goes to the domain by HTTPS, and checks its certificate.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from '#testing/cluster.ts';
 import { entering } from '#testing/net.ts';
@@ -52,14 +51,12 @@ export class Browser {
     this.origin = `https://${laptop.domain}`;
     this.#laptop = laptop;
     this.#cookieFile = join(laptop.scratch.dir, `${randomUUID()}.cookies`);
-    // curl would warn about a missing file, after it has printed the status.
-    writeFileSync(this.#cookieFile, '');
   }
 
   /** Sends one request, with any result. `flags`: those of curl. */
   async request(path: string, ...flags: string[]): Promise<Reply> {
     const { netns, domain, serverIp, caFile } = this.#laptop;
-    const curl = ['curl', '--disable', '--silent', '--verbose', '--write-out', '%{stderr}%{http_code}'];
+    const curl = ['curl', '--disable', '--silent', '--verbose', '--write-out', '%{stderr}\nstatus %{http_code}\n'];
     const server = ['--noproxy', '*', '--resolve', `${domain}:443:${serverIp}`, '--cacert', caFile];
     const cookies = ['--cookie', this.#cookieFile, '--cookie-jar', this.#cookieFile];
     const timeouts = ['--connect-timeout', '10', '--max-time', '120'];
@@ -69,7 +66,7 @@ export class Browser {
     const first = await run(enter, [where, ...command]);
     const { code, stdout, stderr } = isRefused(first) ? await run(enter, [where, ...command]) : first;
     if (code !== 0) return { status: causes[code] ?? `error ${code} of curl`, body: '' };
-    return { status: stderr.slice(-3), body: stdout };
+    return { status: extract(stderr, /^status (\d+)$/m), body: stdout };
   }
 
   /** Follows redirects, and returns the body. Rejects unless the request succeeds. */

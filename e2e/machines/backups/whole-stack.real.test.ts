@@ -209,6 +209,52 @@ test('a stack stays stopped if its second database does not load, and --trust fi
   await on.ctl('backup', 'run', 'pair');
 });
 
+test('the controller finishes a restore that has failed halfway, once the cause has ended', async (t) => {
+  const app = {
+    image: postgres(15),
+    init: true,
+    entrypoint: ['sleep', '3600'],
+    volumes: ['files:/files'],
+    'x-photoncloud': {
+      databases: ['a', 'b'].map((name) => ({ server: 'main', name, env: name.toUpperCase() })),
+      backup: { dump: [] },
+    },
+  };
+  await cluster.first.write('/srv/wiki/compose.yaml', JSON.stringify({ services: { app }, volumes: { files: {} } }));
+  await on.ctl('stack', 'deploy', 'wiki', '-f', '/srv/wiki/compose.yaml', wait);
+
+  const inBoth = (sql: string): string => `${psql(sql, '$A')}; ${psql(sql, '$B')}`;
+  const onServer = async (name: string): Promise<string> =>
+    (
+      await cluster.admin.ctl(['db', 'shell', 'main', '--', '-d', `app_wiki_${name}`, '-Atc', 'TABLE notes'])
+    ).stdout.trim();
+  await on.inApp('wiki-app', `echo saved >/files/note; ${inBoth("CREATE TABLE notes AS SELECT 'saved' AS note")}`);
+  await on.inApp('wiki-app', psql('CREATE EXTENSION citext; ALTER TABLE notes ALTER note TYPE citext', '$B'));
+  await on.ctl('backup', 'run', 'wiki');
+  await on.inApp('wiki-app', `echo later >/files/note; ${inBoth("UPDATE notes SET note = 'later'")}`);
+
+  // The server lacks the extension that only the second database needs.
+  const renameExtension = (from: string, to: string): Promise<string> =>
+    cluster.first.must(
+      `docker exec --user 0 --workdir /usr/share/postgresql/15/extension ${containerOf('main')} mv ${from} ${to}`,
+    );
+  await renameExtension('citext.control', 'citext.hidden');
+  try {
+    const failed = await cluster.admin.ctl(['backup', 'restore', 'wiki', '--yes']);
+    t.diagnostic(failed.stdout + failed.stderr);
+    assert.equal(failed.code, 1);
+    assert.match(failed.stdout + failed.stderr, /wiki stays stopped.*citext.*retries the restore by itself/s);
+    assert.deepEqual([await onServer('a'), await onServer('b')], ['saved', 'later']);
+    assert.notEqual((await on.tryIn('wiki-app', 'true')).code, 0);
+  } finally {
+    await renameExtension('citext.hidden', 'citext.control');
+  }
+
+  await waitFor('the app to start', async () => (await on.tryIn('wiki-app', 'true')).code === 0);
+  assert.equal(await on.inApp('wiki-app', `cat /files/note; ${inBoth('TABLE notes')}`), 'saved\nsaved\nsaved');
+  assert.doesNotMatch((await cluster.admin.ctl(['problems'])).stdout, /restore_mixed/);
+});
+
 test('after a total loss during a run, a directory gives the stack the run before, which the store does not know', async (t) => {
   const { first } = cluster;
   const spare = cluster.machine(2);

@@ -6,10 +6,8 @@ import type { Backup, StackBackup } from '#model/core/generated.ts';
 import { readStore } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import { Browser } from './browser.ts';
-import { BusyGitea, startGiteaStage } from './busy-gitea.ts';
-import { api, gitea } from './gitea.ts';
+import { assertServesAttachments, BusyGitea, startGiteaStage } from './busy-gitea.ts';
 import type { Stage } from './stage.ts';
-import { describeVisits, failuresOf, Visitor } from './visitor.ts';
 
 let stage: Stage;
 let withPostgres: BusyGitea;
@@ -25,10 +23,6 @@ after(() => stage?.stop());
 const containerOf = (service: string): string => `$(docker ps --quiet --filter label=photoncloud.service=${service})`;
 
 const uuidsIn = (text: string): string[] => text.match(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g) ?? [];
-
-/** Returns the id of Gitea's container, and when it has started. */
-const runOf = ({ stack }: BusyGitea): Promise<string> =>
-  stage.server.must(`docker inspect --format '{{.Id}} {{.State.StartedAt}}' ${containerOf(`${stack}-server`)}`);
 
 /** Restores the snapshot that a service has in a backup of its stack, with restic alone, and runs a script in it. */
 async function inRestored({ backup_id: id, stack }: StackBackup, service: string, script: string): Promise<string> {
@@ -59,30 +53,19 @@ async function missingIn(backup: StackBackup): Promise<string[]> {
   return named.filter((uuid) => !files.includes(uuid));
 }
 
-/** Runs `work` under writes and visits, and asserts that no request fails, and that Gitea does not restart. */
-async function undisturbed<T>(t: TestContext, app: BusyGitea, work: () => Promise<T>): Promise<T> {
-  const runBefore = await runOf(app);
-  const visitor = new Visitor(app.project.laptop, { ...gitea, page: [`${api}/issues/1/assets`] });
-  const { failures, result } = await app.underWrites(work).finally(() => visitor.stop());
-
-  const { visits } = visitor.takeReport();
-  t.diagnostic(describeVisits(visits));
-  assert.deepEqual({ failures, visits: failuresOf(visits) }, { failures: [], visits: [] });
-  assert.equal(await runOf(app), runBefore);
-  return result;
-}
-
 async function proveInstants(t: TestContext, app: BusyGitea, count: number, ...flags: string[]): Promise<void> {
   const pausesMs: (number | undefined)[] = [];
-  await undisturbed(t, app, async () => {
-    while (pausesMs.length < count) {
-      const { output, record } = await app.backUp(...flags);
-      pausesMs.push(record.paused_ms);
-      assert.ok(record.is_instant, record.why_apart);
-      assert.match(output, /from one instant/);
-      assert.deepEqual(await missingIn(record), []);
-    }
-  }).finally(() => t.diagnostic(`pauses: ${pausesMs.join(', ')} ms`));
+  await app
+    .undisturbed(t, async () => {
+      while (pausesMs.length < count) {
+        const { output, record } = await app.backUp(...flags);
+        pausesMs.push(record.paused_ms);
+        assert.ok(record.is_instant, record.why_apart);
+        assert.match(output, /from one instant/);
+        assert.deepEqual(await missingIn(record), []);
+      }
+    })
+    .finally(() => t.diagnostic(`pauses: ${pausesMs.join(', ')} ms`));
 }
 
 /** Returns a script that succeeds while Gitea is frozen, with either version of cgroups. */
@@ -101,7 +84,7 @@ test('with PostgreSQL, 20 of 20 backups have each attachment that they name, and
 
 test('if the agent crashes during a pause, no request fails, and the backup is complete but not of one instant', async (t) => {
   const isFrozen = await frozenCheckOf(withPostgres);
-  const [{ output, record }] = await undisturbed(t, withPostgres, () =>
+  const [{ output, record }] = await withPostgres.undisturbed(t, () =>
     Promise.all([withPostgres.backUp(), stage.server.must(`until ${isFrozen}; do sleep 0.02; done; ${killAgent}`)]),
   );
 
@@ -112,7 +95,7 @@ test('if the agent crashes during a pause, no request fails, and the backup is c
 test('a pause ends by itself if the agent stays dead, and the same container serves again', async () => {
   const { server } = stage;
   const isFrozen = await frozenCheckOf(withPostgres);
-  const runBefore = await runOf(withPostgres);
+  const runBefore = await withPostgres.readRun();
 
   await server.must(`setsid --fork photoncloud-ctl backup run ${withPostgres.stack} </dev/null >/dev/null 2>&1`);
   await server.must(
@@ -122,7 +105,7 @@ test('a pause ends by itself if the agent stays dead, and the same container ser
 
   await server.must('systemctl start photoncloud-agent');
   await waitFor('Gitea to serve again', () => withPostgres.listAttachments());
-  assert.equal(await runOf(withPostgres), runBefore);
+  assert.equal(await withPostgres.readRun(), runBefore);
 });
 
 test('with SQLite, a backup without a pause can lack an attachment, and those with --pause do not', async (t) => {
@@ -138,8 +121,5 @@ test('after the restore of a backup of one instant, Gitea serves each attachment
   const { result } = await withPostgres.underWrites(() => withPostgres.backUp());
   await withPostgres.project.ctl('backup', 'restore', withPostgres.stack, result.record.backup_id, '--yes');
 
-  const attachments = await waitFor('the restored Gitea', () => withPostgres.listAttachments());
-  assert.notDeepEqual(attachments, []);
-  const browser = new Browser(withPostgres.project.laptop);
-  for (const uuid of attachments) assert.equal(await browser.open(`/attachments/${uuid}`), 'text');
+  await assertServesAttachments(new Browser(withPostgres.project.laptop));
 });

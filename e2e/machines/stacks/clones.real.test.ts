@@ -1,7 +1,7 @@
 // A clone has the data of a running stack. Whatever its files and its programs do, it reaches neither that stack nor,
 // unless it is allowed to, a mail server; and its deletion leaves all else.
 import assert from 'node:assert/strict';
-import { createServer, type Server } from 'node:net';
+import type { Server } from 'node:net';
 import { after, afterEach, before, test } from 'node:test';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import {
@@ -14,15 +14,23 @@ import {
   wait,
 } from '#e2e/machines/databases.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
-import type { ServiceAddress } from '#model/core/generated.ts';
-import { readRecord, readStore } from '#testing/records.ts';
+import { readRecord } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
+import {
+  containerAddressOf,
+  greets,
+  isPostgres,
+  listenForMail,
+  loginOf,
+  mailPort,
+  openWays,
+  virtualAddressOf,
+} from './copies.ts';
 
 let cluster: InstalledCluster;
 let on: DatabaseCommands;
 let mailServer: Server;
 
-const mailPort = 2525;
 const file = '/srv/shop/compose.yaml';
 const ownDatabase = 'postgres://postgres:sesame@db/postgres';
 
@@ -74,52 +82,31 @@ async function write(stack: string, text: string): Promise<void> {
 
 const dataWith = (text: string): string[] => [text, text, text, 'sesame', text, text];
 
-async function virtualAddressOf(service: string): Promise<string> {
-  const texts = [...(await readStore(cluster, 'addresses/')).records.values()];
-  const records = texts.map((text) => JSON.parse(text) as ServiceAddress);
-  return records.find((record) => record.service === service && record.port === undefined)?.address ?? assert.fail();
-}
-
 /** Returns the ways on which the container of a service gets a response from the original, or from a mail server. */
 async function reachedBy(service: string): Promise<string[]> {
   const { first, net } = cluster;
-  const addressOf = (name: string): Promise<string> =>
-    first.must(
-      `docker inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${containerOf(name)}`,
-    );
   const get = (url: string): string => `wget -T 3 -qO- --header 'Host: shop.example.org' ${url}/healthz | grep -q ok`;
-  const greets = (address: string): string => `nc -w 3 ${address} ${mailPort} </dev/null | grep -q ^220`;
-  // PostgreSQL responds to a request for TLS with one letter.
-  const isPostgres = (host: string): string =>
-    `{ printf '\\0\\0\\0\\10\\4\\322\\26\\57'; sleep 1; } | timeout 4 nc ${host} 5432 | grep -q '^[NS]'`;
 
-  const ways = {
+  return openWays(cluster, service, {
     name: get('http://shop-web:8080'),
     database: isPostgres('shop-db'),
     // In the clone, the name `main` is that of its own server.
-    server: isPostgres(await virtualAddressOf('main')),
-    container: isPostgres((await addressOf('shop-db')).trim()),
+    server: isPostgres(await virtualAddressOf(cluster, 'main')),
+    container: isPostgres(await containerAddressOf(cluster, 'shop-db')),
     route: get(`http://${first.ip}`),
     'published port': get(`http://${first.ip}:8081`),
     'mail on the machine': greets(first.ip),
     'mail at the gateway': greets("$(ip route | awk '/^default/ { print $3 }')"),
     'mail outside': greets(net.gateway),
-  };
-  const tries = Object.entries(ways).map(async ([way, script]) =>
-    (await on.tryIn(service, script)).code === 0 ? [way] : [],
-  );
-  return (await Promise.all(tries)).flat();
+  });
 }
 
 before(async () => {
   cluster = await installCluster({ name: 'clones', machines: [{ roles: 'ingress' }] });
   on = databaseCommands(cluster);
-  const { admin, first, net } = cluster;
+  const { admin, first } = cluster;
   await addDatabaseImages([first], ['postgres']);
-  mailServer = createServer((socket) => socket.on('error', () => undefined).end('220 mail\r\n')).listen(
-    mailPort,
-    net.gateway,
-  );
+  mailServer = listenForMail(cluster);
   await first.must(`systemd-run busybox nc -ll -p ${mailPort} -e echo 220 mail
     mkdir -p /srv/backups /srv/shop/uploads; echo sesame | photoncloud-ctl secret create key --stack shop`);
 
@@ -167,11 +154,11 @@ test('a clone has all data of a stack that keeps running, and their writes stay 
 });
 
 test('its route has its own host name, and asks for its password', async () => {
-  const password = (await cluster.first.must('photoncloud-ctl secret show clone-password --stack staging')).trim();
+  const login = await loginOf(cluster, 'staging');
   const statusOf = (host: string, flags = ''): Promise<string> =>
     cluster.first.must(`curl -s -o /dev/null -w '%{http_code}' -H 'Host: ${host}' ${flags} 127.0.0.1/healthz`);
   assert.equal(await statusOf('staging-shop.example.org'), '401');
-  assert.equal(await statusOf('staging-shop.example.org', `-u clone:${password}`), '200');
+  assert.equal(await statusOf('staging-shop.example.org', login.join(' ')), '200');
   assert.equal(await statusOf('shop.example.org'), '200');
 });
 

@@ -7,10 +7,11 @@ import { type Gitea, startGitea } from '#testing/gitea.ts';
 import { entering, type HostNet, inNet } from '#testing/net.ts';
 import { readRecord, readStore } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
-import type { CommitAttempt, StackStatus } from '#model/core/generated.ts';
+import type { StackStatus } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { containerOf, type DatabaseCommands, databaseCommands, psql } from '#e2e/machines/databases.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
+import { loginOf, outcomeOf, previewUrlOf, untilDeleted } from './copies.ts';
 
 let cluster: InstalledCluster;
 let commands: DatabaseCommands;
@@ -148,39 +149,9 @@ const columns = () =>
   );
 const productionContainers = () => cluster.first.must(`echo ${containerOf('shop-web')} ${containerOf('shop-db')}`);
 
-/** Waits until a stack has no record, container or volume. */
-function untilDeleted(stack: string): Promise<boolean> {
-  return waitFor(`the deletion of ${stack}`, async () => {
-    assert.equal(await readRecord(cluster, `stacks/${stack}`), undefined);
-    const names = await cluster.first.must("docker ps --all --format '{{.Names}}'; docker volume ls --quiet");
-    assert.doesNotMatch(names, new RegExp(`${stack}[-_]`));
-    return true;
-  });
-}
-
-function outcomeOf(stack: string, commit: string): Promise<CommitAttempt> {
-  return waitFor(`the outcome of ${commit} in ${stack}`, async () => {
-    const { attempt } = (await readRecord<StackStatus>(cluster, `status/stacks/${stack}`)) ?? {};
-    const { previews } = (await readRecord<StackStatus>(cluster, 'status/stacks/shop')) ?? {};
-    const hasEnded = attempt?.commit === commit && ['deployed', 'failed', 'needs_grant'].includes(attempt.state);
-    assert.ok(hasEnded, JSON.stringify({ attempt, previews }));
-    return attempt;
-  });
-}
-
-/** Waits until a preview has deployed a commit, and returns the URL in the commit's status. */
-async function previewUrlOf(stack: string, commit: string): Promise<string> {
-  const { state } = await outcomeOf(stack, commit);
-  assert.equal(state, 'deployed', (await cluster.admin.ctl(['stack', 'status', stack])).stderr);
-  const { target_url: url } = await waitFor('the status of the commit', async () =>
-    (await repository.statuses(commit)).find(({ context, status }) => context.endsWith(stack) && status === 'success'),
-  );
-  return url;
-}
-
 async function visitPreview(stack: string, url: string): Promise<string> {
-  const secret = (await cluster.admin.ctl(['secret', 'show', 'clone-password', '--stack', stack])).stdout.trim();
-  return (await cluster.first.must(`${curl} --fail --location-trusted --user clone:${secret} ${url}`)).trim();
+  const login = (await loginOf(cluster, stack)).join(' ');
+  return (await cluster.first.must(`${curl} --fail --location-trusted ${login} ${url}`)).trim();
 }
 
 test("a migration that fails only on production's rows is caught by a rehearsal, and no visitor notices", async () => {
@@ -236,7 +207,7 @@ test('a commit with a built image is deployed after its rehearsal, whose clone i
   // The builder can't read which volumes a local image declares, and that changes db.
   assert.match(await commands.ctl('stack', 'status', 'shop'), /the rehearsal has verified built, db, migrate$/m);
   assert.equal(await columns(), 'email\nnote');
-  await untilDeleted('shop-rehearsal');
+  await untilDeleted(cluster, 'shop-rehearsal');
 });
 
 test("a hostile preview reaches neither production's data nor a mail server, and a fork gets none", async () => {
@@ -257,7 +228,7 @@ test("a hostile preview reaches neither production's data nor a mail server, and
   // With this ref, a reader of the repository opens a pull request without a fork.
   await repository.git('push', repository.https, 'HEAD:refs/for/main/topic');
 
-  const url = await previewUrlOf('shop-pr-1', commit);
+  const url = await previewUrlOf(cluster, repository, 'shop-pr-1', commit);
   assert.equal(await visitPreview('shop-pr-1', url), '');
   assert.equal(await cluster.first.must(`${curl} -o /dev/null -w '%{http_code}' ${url}`), '401');
   const listed = await commands.ctl('stack', 'previews', 'shop');
@@ -289,13 +260,16 @@ test("a preview gets the private submodule of the stack's branch, and no other r
 
   const vault = await (await gitea.createRepository('vault')).push('Keep it', { key: 'private' });
   const changes = { '.gitmodules': gitmodulesOf('theme', 'vault'), vault: { submodule: vault } };
-  assert.equal((await outcomeOf('shop-pr-1', await repository.push('Read the vault', changes))).state, 'failed');
+  assert.equal(
+    (await outcomeOf(cluster, 'shop-pr-1', await repository.push('Read the vault', changes))).state,
+    'failed',
+  );
   assert.match(await commands.ctl('stack', 'status', 'shop-pr-1'), /submodule\s+"vault":\s+it\s+is\s+not\s+public/);
   await repository.git('reset', '--hard', 'HEAD^');
 });
 
 test('each push updates a preview, and one that asks for more than a clone may have fails', async () => {
-  await previewUrlOf('shop-pr-1', await repository.push('Change it', { version: 'second' }));
+  await previewUrlOf(cluster, repository, 'shop-pr-1', await repository.push('Change it', { version: 'second' }));
   assert.equal(await readBuilt('shop-pr-1', '/version'), 'second');
 
   const thief = { image: busyboxImage, network_mode: 'host', volumes: ['loot:/loot'] };
@@ -303,7 +277,11 @@ test('each push updates a preview, and one that asks for more than a clone may h
     services: { thief },
     volumes: { loot: { name: 'shop_data', external: true } },
   });
-  const { state } = await outcomeOf('shop-pr-1', await repository.push('Try harder', { 'compose.yaml': compose }));
+  const { state } = await outcomeOf(
+    cluster,
+    'shop-pr-1',
+    await repository.push('Try harder', { 'compose.yaml': compose }),
+  );
   assert.equal(state, 'failed');
   assert.match(await commands.ctl('stack', 'status', 'shop-pr-1'), /shop_data/);
 });
@@ -319,16 +297,19 @@ test('a pull request waits for a free place, which a closed one leaves without a
 
   await repository.closePullRequest(1);
   await commands.ctl('stack', 'previews', 'shop', 'on', '--limit', '1', '--data-from', 'shop');
-  await untilDeleted('shop-pr-1');
+  await untilDeleted(cluster, 'shop-pr-1');
 });
 
 test('a preview starts with the data that was chosen for it, and writes only to its copy', async () => {
   const commit = await repository.git('rev-parse', 'HEAD');
   await waitFor('the data', async () => (await readRecord<StackStatus>(cluster, 'status/stacks/shop-pr-4'))?.attempt);
-  assert.equal(await visitPreview('shop-pr-4', await previewUrlOf('shop-pr-4', commit)), customers);
+  assert.equal(
+    await visitPreview('shop-pr-4', await previewUrlOf(cluster, repository, 'shop-pr-4', commit)),
+    customers,
+  );
   await commands.inApp('shop-pr-4-web', psql('DELETE FROM customers'));
 
   await repository.closePullRequest(4);
-  await untilDeleted('shop-pr-4');
+  await untilDeleted(cluster, 'shop-pr-4');
   assert.equal((await cluster.first.must(`${curl} http://shop.test/`)).trim(), customers);
 });

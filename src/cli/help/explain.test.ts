@@ -46,6 +46,11 @@ test('without a cluster, explain lists topics and kinds, and shows a topic by ea
   assert.match(explain('Cron'), /In compose\.yaml.*schedule: .*photoncloud-ctl job list.*explain service\.schedule/s);
 });
 
+test("the compose file of a temporary stack is not offered for the user's app, whose services it would replace", () => {
+  for (const name of ['restore-files', 'restore-rows'])
+    assert.match(explain(name), /In compose\.yaml, for `photoncloud-ctl stack deploy rescue`/);
+});
+
 test('a field has its type, default and description from the schema, also inside a list', () => {
   assert.match(explain('services.replicas'), /^service\.replicas \(integer; default: 1\)\n {4}\w/);
   assert.match(

@@ -59,7 +59,15 @@ export function explain(subject: string): string {
 }
 
 /** Renders a topic of `explain`: its text, examples, and where to read more. */
-function topicText({ compose, examples = {}, fields = [], guides = [], manifest, text }: Topic): string {
+function topicText({
+  compose,
+  examples = {},
+  fields = [],
+  guides = [],
+  manifest,
+  stack = 'shop',
+  text,
+}: Topic): string {
   const commands = Object.entries(examples).map(([purpose, line]) => `  # ${purpose}\n  ${exampleLine(line)}\n`);
   const more = [
     ...fields.map((field) => `All fields: ${programName} explain ${field}\n`),
@@ -69,7 +77,7 @@ function topicText({ compose, examples = {}, fields = [], guides = [], manifest,
     wrap(text),
     ...(compose === undefined
       ? []
-      : [`In compose.yaml, for \`${programName} stack deploy shop\`:\n${indented(compose, 2)}\n`]),
+      : [`In compose.yaml, for \`${programName} stack deploy ${stack}\`:\n${indented(compose, 2)}\n`]),
     ...(manifest === undefined ? [] : [`In a file, for \`${programName} apply -f FILE\`:\n${indented(manifest, 2)}\n`]),
     ...commands,
     more.join(''),

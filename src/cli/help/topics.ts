@@ -8,6 +8,8 @@ export interface Topic {
   text: string;
   /** A whole compose file. */
   compose?: string;
+  /** The stack of that file, if it must not be the user's app. */
+  stack?: string;
   /** Whole documents for `apply`. */
   manifest?: string;
   /** From the purpose to the line, as the examples of a command. */
@@ -121,6 +123,7 @@ volumes:
   'restore-files': {
     summary: 'copy files out of a backup or out of replaced data',
     text: 'To put a file back into its app, `backup restore NAME --path PATH` is enough. To read files without changing the app, restore the backup into a new volume, and mount that in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, replace old-files and node-2 with the new volume and its node, which the restore or the copy prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    stack: 'rescue',
     compose: rescue('files', 'image: busybox\ncommand: [sleep, 1d]\ninit: true', '/old'),
     examples: {
       'Restore into a new volume; nothing stops': 'backup restore shop-web --as old-files',
@@ -134,6 +137,7 @@ volumes:
   'restore-rows': {
     summary: 'get some rows of a database back from a backup',
     text: 'Restore the backup into a new volume, and start a second server on it in a temporary stack. After `volume copy`, you have the volume and skip the restore. In the compose file, use the image and the mount path of your database, and replace old-db and node-2 with the new volume and its node, which the restore or the copy prints. Use an empty directory for the file. This needs the role operator, and no SSH.',
+    stack: 'rescue',
     compose: rescue(
       'db',
       'image: postgres:17\nhealthcheck: { test: pg_isready, interval: 2s }',

@@ -639,6 +639,17 @@ test('one button backs up a whole app, one verifies that backup, and one restore
     .waitFor();
 });
 
+test("an app's data has the volume with the files that a restore has replaced, and not that of another app", async (t) => {
+  const copies = ['wiki_data', 'blog_data'].map((name) => `${name}.outdated-20261201T000000000Z`);
+  const reported = copies.map((source) => ({ source, is_own: true, mark: 'outdated' }));
+  t.mock.method(ClusterAgents.prototype, 'volumes', () => Promise.resolve(reported));
+
+  await visit('/stacks/wiki/data');
+  const names = page.getByRole('table', { name: 'volumes', exact: true }).locator('strong');
+  await names.first().waitFor();
+  assert.deepEqual(await names.allInnerTexts(), ['wiki_data', copies[0]]);
+});
+
 test('after the backup before an update has failed, the dialog that deploys offers to take none', async () => {
   const at = '2099-01-01T00:00:00Z';
   const noBackup = () => dialog().getByLabel(/^Take no backup first/);

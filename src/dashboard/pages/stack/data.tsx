@@ -16,7 +16,7 @@ export default function Data({ record, stack, services }: OfStack) {
   return (
     <>
       <Section title="Volumes">
-        <VolumeTable isShown={(volume) => volume.services.some((name) => names.has(name))} />
+        <VolumeTable services={names} />
       </Section>
       {attached.length > 0 && (
         <Section title="Databases" note="Each backup of the whole app has them">

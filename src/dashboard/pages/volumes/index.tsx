@@ -24,14 +24,18 @@ export function Volumes() {
   );
 }
 
-export function VolumeTable(filter: { isShown?: (volume: Volume) => boolean }) {
+/** Shows all volumes, or those of some services with the copies that restores have left beside them. */
+export function VolumeTable({ services: names }: { services?: ReadonlySet<string> }) {
   const volumes = useOperation('listVolumes', {}, { watch: ['volume', 'service', 'move', 'backup'], everyMs: 15_000 });
+  const used = volumes.data?.filter(({ services }) => services.some((name) => names?.has(name))) ?? [];
+  const isShown = (row: Volume): boolean =>
+    !names || used.includes(row) || used.some(({ volume }) => row.volume.startsWith(`${volume}.outdated-`));
   return (
     <LoadedTable
       label="volumes"
       first={10}
       query={volumes}
-      {...filter}
+      isShown={isShown}
       keyOf={({ volume, node_id: node }) => `${node} ${volume}`}
       textOf={({ volume, node_id: node, services }) => [volume, node, ...services].join(' ')}
       empty={

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { type Browser, checkAccessible, checkFitsPhone, startBrowser, updateScreenshot } from '#testing/browser.ts';
+import { type Browser, checkAccessible, checkFitsPhone, startBrowser } from '#testing/browser.ts';
 import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
@@ -103,7 +103,6 @@ test('a backup shows that it is readable, and a restore returns the data of the 
   );
   assert.equal((await node.must(`cat ${file}`)).trim(), 'first');
   await checkAccessible(page);
-  await updateScreenshot(page, 'volumes');
   await checkFitsPhone(page);
 });
 

@@ -6,6 +6,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { dirname } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { Progress } from '#agent/volumes/orders/handler.ts';
+import type { PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 import { backupHandlers } from './index.ts';
@@ -27,8 +28,8 @@ function appOn(t: TestContext) {
     root,
     sh,
     backUp: async (): Promise<string> => (await run('backup')).snapshot?.id ?? assert.fail('no snapshot'),
-    restore: (path: string, fallbacks: string[] = []) =>
-      run('restore', { step: 'prepare', path: { in_volume: path, fallbacks } }),
+    restore: (path: string, fallbacks: string[] = [], more: Partial<VolumeOrder> = {}) =>
+      run('restore', { step: 'prepare', path: { in_volume: path, fallbacks }, ...more }),
     /** Returns each file below a directory with its content, and each symlink with its target. */
     files: (directory = '.'): string[] =>
       sh(
@@ -77,13 +78,24 @@ for (const release of ["the system's", 'the latest'])
     await app.backUp();
 
     await assert.rejects(app.restore(`/up/${name}`), { code: 'not_found' });
-    await assert.rejects(app.restore('/up/*', [older]), /is not in the backup \w+ or in 1 earlier one/);
+    await assert.rejects(app.restore('/up/*', [older]), /: it is not in the backup of \S+Z or in 1 earlier one/);
     const { restored_path: result, snapshot } = await app.restore(`/up/${name}`, [older, oldest]);
     assert.deepEqual([snapshot?.id, result], [older, { has_changed: true, kept_in: [] }]);
     assert.deepEqual(app.files(), ['new=newer', `up/${name}=two`]);
     assert.equal(app.sh("stat -c '%a %u:%g' up up/*; stat -c %h up/*"), '750 33:34\n640 33:34\n1\n');
     assert.equal(app.sh('ls -A .. | grep -c -e scratch -e outdated || true'), '0\n');
   });
+
+test('if no backup is early enough, the advice has no --to, which --path excludes', async (t) => {
+  const app = appOn(t);
+  app.sh('echo saved >file');
+  await app.backUp();
+
+  await assert.rejects(app.restore('/file', [], { at: '2001-01-01T00:00:00Z' }), (error: PhotonError) => {
+    assert.match(error.explain(), /has no backup of 2001.* or earlier\. See: photoncloud-ctl backup list$/);
+    return true;
+  });
+});
 
 test('a directory is merged: newer files stay, and replaced ones are kept outside the volume', async (t) => {
   const app = appOn(t);

@@ -84,7 +84,7 @@ function shownOf({ restored, volume }: Attempt): Shown {
 
 /** Restores the path into the scratch directory, from the first snapshot that has it. Returns that snapshot. */
 async function download(at: Attempt): Promise<Snapshot> {
-  const { clock, path, restored, run, volume } = at;
+  const { clock, path, restored, run } = at;
   const session = await Session.open(at, run, 'read');
   const { snapshot: first } = await findOrderedSnapshot(session, run);
   const others = (await session.restic.snapshots()).filter((other) => isFinished(other) && other.id !== first.id);
@@ -108,8 +108,9 @@ async function download(at: Attempt): Promise<Snapshot> {
   }
 
   const searched = fallbacks.length > 0 ? ` or in ${count(fallbacks.length, 'earlier one')}` : '';
-  throw new PhotonError('not_found', `${path} of ${volume.source} is not in the backup ${first.id}${searched}`, {
-    next: 'Check the path. It must not lead through a symlink',
+  // The user knows neither the path in the volume, nor the id of a part of the stack's backup.
+  throw new PhotonError('not_found', `it is not in the backup of ${toSaved(first).at}${searched}`, {
+    next: 'Choose another backup, or check the path: it takes no wildcards, and must not lead through a symlink',
   });
 }
 
@@ -129,7 +130,7 @@ async function databasesAtPath({ path, run, volume }: Attempt, directory: OpenCo
 
   if (databases.flatMap(pathsOfDatabase).some((part) => isWithin(path, part)))
     throw new PhotonError('conflict', 'it belongs to a database, which single files would damage', {
-      next: 'Restore all data of the service, or restore into a new volume with --as NAME',
+      next: 'Restore all data of the service, without --path. With --as NAME, that fills a new volume instead',
     });
   return databases.filter((database) => isWithin(database, path));
 }

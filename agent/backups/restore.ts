@@ -358,7 +358,7 @@ export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined,
 /** Returns the snapshot that an order names by id or time, or else the newest. Throws if it is missing or damaged. */
 export async function findOrderedSnapshot(
   { app, isAppendOnly, restic }: Session,
-  { order: { at, node_id: node, snapshot: id } }: OrderRun,
+  { order: { at, node_id: node, path, snapshot: id } }: OrderRun,
 ) {
   const all = (await restic.snapshots()).filter(isFinished);
   const named = all.find((snapshot) => snapshot.id === id);
@@ -375,9 +375,11 @@ export async function findOrderedSnapshot(
   const found = chooseSnapshot(all, id, at);
   if (found) return found;
   const which = id ?? (at && `of ${at} or earlier`) ?? 'yet';
-  const elsewhere = isAppendOnly
-    ? ''
-    : `. This is the directory of ${node}: for a backup that another node has made, restore with --to NODE`;
+  // A single path is restored only on the node that has the data.
+  const elsewhere =
+    isAppendOnly || path
+      ? ''
+      : `. This is the directory of ${node}: for a backup that another node has made, restore with --to NODE`;
   throw new PhotonError('not_found', `${app.service}/${app.slot} has no backup ${which}`, {
     next: `See: ${commandLine('listBackups')}${elsewhere}`,
   });

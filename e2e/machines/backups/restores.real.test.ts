@@ -108,7 +108,7 @@ test('one command returns a file or a directory while the app runs, keeps what i
 
   const wrong = await first.run('photoncloud-ctl backup restore --yes notes --path /data/up/typo 2>&1');
   assert.equal(wrong.code, 1);
-  assert.match(wrong.stdout, /\/up\/typo of notes is not in the backup/);
+  assert.match(wrong.stdout, /\/data\/up\/typo of notes\/0: .*it is not in the backup of/);
   assert.doesNotMatch((await first.run('photoncloud-ctl problems')).stdout, /restore/);
 
   assert.match(await ctl('backup restore --yes notes --path /data/up/a'), /\/data\/up\/a in notes is restored from/);

@@ -62,6 +62,7 @@ export function addRestoreCommand(group: Command): void {
           ...flags
         },
       ) => {
+        if (snapshot?.startsWith('/')) throw pathAsId(slots, snapshot);
         const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
         if (path !== undefined)
           return restoreOnePath(context, { subject: slots, backup: snapshot, at: time, target, path }, yes, detach);
@@ -98,6 +99,12 @@ export function addRestoreCommand(group: Command): void {
         return code;
       },
     );
+}
+
+function pathAsId(subject: string, path: string): PhotonError {
+  return new PhotonError('invalid_argument', `${path} is a path, not the id of a backup`, {
+    next: `To restore only that: ${commandLine('restorePath', { subject, path })}`,
+  });
 }
 
 /** Restores a file or a directory, and returns the exit code. */

@@ -1,5 +1,5 @@
 // Reasons that are about the backups of volumes, and their restores. `slot` and `volume`: `SERVICE/SLOT`.
-import { type Advice, advise, commandFor } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { count } from '#model/core/count.ts';
 import { phaseTexts, shortageText } from '#model/core/phrases.ts';
@@ -24,6 +24,14 @@ const overdue = (noun: string, command: 'runBackup' | 'verifyBackup') =>
 
 /** `volumes`: the new ones, if the data in use stays. */
 const restore = { volume: 'text', to: 'text', volumes: 'texts?' } as const;
+
+/** Says where the files are that the restore of a path has replaced. A directory can be read as it is. */
+function describeKeptFiles(copies: readonly string[], node: string): string {
+  const kept = `the files that it has replaced are kept in ${copies.join(', ')} on ${node}`;
+  const name = copies.find((copy) => !copy.startsWith('/'));
+  if (name === undefined) return kept;
+  return `${kept}. To read them, copy that volume: ${commandLine('copyVolume', { name, as: 'old-files', node })}`;
+}
 
 export const backupReasons = {
   // Data without a backup.
@@ -304,25 +312,29 @@ export const backupReasons = {
       volume: 'text',
       path: 'text',
       source: 'text',
+      node: 'text',
       outcome: 'text',
+      snapshot: 'text?',
       backup_at: 'text?',
       content: 'text?',
       kept_in: 'texts?',
       problem: 'text?',
     },
-    ({ backup_at: at, content, kept_in: keptIn = [], outcome, path, problem, source }) => {
+    ({ backup_at: at, content, kept_in: keptIn = [], node, outcome, path, problem, source }) => {
       const subject = `${path} in ${source}`;
       const backup = `the backup${at ? ` of ${at}` : ''}`;
       const notes = [];
       if (problem !== undefined) notes.push(`${subject} is only partly restored from ${backup}: ${problem}`);
       else if (outcome === 'changed') notes.push(`${subject} is restored from ${backup}`);
       else notes.push(`nothing has changed: ${subject} already has what ${backup} has. Try an earlier backup`);
-      if (keptIn.length > 0) notes.push(`the files that it has replaced are kept in ${keptIn.join(', ')}`);
       if (content === 'dump') notes.push('the database in its dump is not restored');
+      if (keptIn.length > 0) notes.push(describeKeptFiles(keptIn, node));
       return notes.join('; ');
     },
-    (_, { problem, volume }) =>
-      problem === undefined ? 'nothing' : advise`to get a database too, restore all data: ${restoreCommand(volume)}`,
+    (_, { problem, snapshot, volume }) =>
+      problem === undefined
+        ? 'nothing'
+        : advise`if you need a database too, restore all data of that backup: ${restoreCommand(volume, { snapshot })}`,
   ),
   // Events.
   data_backed_up: fact(

@@ -53,6 +53,12 @@ test('a path means the innermost mount of the only service that can be meant', (
   assert.match(placeOf(cluster, '/data/a', { backup: 'deadbeef' }), /has no backup deadbeef/);
 });
 
+test('the advice on a path outside the volumes names the mounts in which a path can be restored', () => {
+  const cache = appOf('shop-cache', [{ source: 'cache', target: '/cache' }], 'redis:8');
+  const refusal = request(new RestoringCluster([web, cache]), '/var/lib/docker/volumes/files/_data/a');
+  assert.match('advice' in refusal ? refusal.advice : '', /such as one below \/data or \/data\/photos$/);
+});
+
 test('a path that two services have in different volumes needs the name of one', () => {
   const cluster = new RestoringCluster([web, appOf('shop-wiki', [{ source: 'wiki', target: '/data' }])]);
   assert.equal(placeOf(cluster, '/data/a'), 'shop-web/0, shop-wiki/0 each have that path');
@@ -76,7 +82,8 @@ test('the restore of a path stops nothing, changes no volume record, and names t
 
   const activity = moveActivity(cluster.tables, cluster.moves()[0] ?? assert.fail());
   assert.equal(activity.state, 'succeeded');
-  assert.match(activity.message, /^\/data\/a in files is restored .* kept in files\.outdated-1$/);
+  assert.match(activity.message, /^\/data\/a in files is restored .* kept in files\.outdated-1 on /);
+  assert.match(activity.message, /volume copy files\.outdated-1 old-files --node \w+$/);
   assert.deepEqual(state(), before);
   assert.ok(cluster.orders().every(({ task }) => task !== 'restore'));
 });
@@ -112,6 +119,15 @@ test('a failure, or a database that is left out, fails the activity, and leaves 
     assert.deepEqual([activity.state, failedMoves(cluster.moves())], ['failed', []]);
     assert.match(activity.message, /its cause/);
   }
+});
+
+test('the advice on a database that is left out names the backup of the other files', () => {
+  const cluster = new RestoringCluster([web]);
+  const snapshot = { id: '00000002', at: timestamp(2000), content: 'sqlite' } as const;
+  cluster.result = { problem: 'it leaves out 1 database', snapshot };
+  start(cluster);
+  const { advice = '' } = moveActivity(cluster.tables, cluster.moves()[0] ?? assert.fail());
+  assert.match(advice, /backup restore shop-web\/0 00000002$/);
 });
 
 test('the advice to name a service keeps the chosen backup, time or target', () => {

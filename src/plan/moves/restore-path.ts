@@ -90,7 +90,7 @@ function choosePlace(tables: ClusterTables, request: PathRequest): Place | Obsta
   if (!first)
     return {
       problem: 'that path is in none of its volumes or bind mounts with data',
-      advice: 'give the whole path as the container sees it, such as /data/uploads/logo.png',
+      advice: `give the whole path as the container sees it, such as ${examplePath(tables, request)}`,
     };
   const isSame = ({ inVolume, node, source }: Place): boolean =>
     node === first.node && source === first.source && inVolume === first.inVolume;
@@ -105,11 +105,25 @@ function choosePlace(tables: ClusterTables, request: PathRequest): Place | Obsta
   };
 }
 
-function placesOf(tables: ClusterTables, { owner, path }: PathRequest): Place[] {
+function searchedServices(tables: ClusterTables, { owner }: PathRequest): Service[] {
   const services = 'stack' in owner ? servicesOf(tables, owner.stack) : [tables.services.get(owner.service)?.record];
+  return services.flatMap((service) => (service && service.kind !== 'job' ? service : []));
+}
+
+/** Returns an example for advice, with the mounts in which a path can be restored. */
+function examplePath(tables: ClusterTables, request: PathRequest): string {
+  const mounts = searchedServices(tables, request).flatMap(({ run }) => run?.volumes ?? []);
+  const targets = new Set(mounts.flatMap(({ file, target }) => (file ? [] : normalizePath(target))));
+  const usable = [...targets].filter((path) =>
+    placesOf(tables, { ...request, path }).some((place) => !isDatabase(place)),
+  );
+  return usable.length > 0 ? `one below ${usable.join(' or ')}` : '/data/uploads/logo.png';
+}
+
+function placesOf(tables: ClusterTables, request: PathRequest): Place[] {
+  const { owner, path } = request;
   const namedSlot = 'slot' in owner ? owner.slot : undefined;
-  const places = services.flatMap((service) => {
-    if (!service || service.kind === 'job') return [];
+  const places = searchedServices(tables, request).flatMap((service) => {
     const records = [...(tables.volumes.get(service.name)?.values() ?? [])].map(({ record }) => record);
     const named = records.filter(({ slot }) => slot === (namedSlot ?? slot));
     return named.flatMap((record) => placeIn(service, record, path) ?? []);

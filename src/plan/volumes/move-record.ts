@@ -227,6 +227,8 @@ function explainEndOfPath(move: Move, { in_container: path, result }: RestoredPa
   return explain('path_restored', {
     ...details,
     source,
+    node: move.to,
+    snapshot: restore?.snapshot?.id,
     backup_at: restore?.snapshot?.at,
     content: restore?.snapshot?.content,
     outcome: result?.has_changed === false ? 'unchanged' : 'changed',

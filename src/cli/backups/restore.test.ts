@@ -81,8 +81,8 @@ test('a dump that lacks a database replaces data only by its ID, and the command
 test('at a terminal, a restore asks once, even if time passes, and then names the previous data', async () => {
   const bare = testContext();
   await putUpdatedService(bare);
-  const volumes = ['notes', 'other'].map((name) => ({
-    source: `${name}.outdated-20261201T000000000Z`,
+  const volumes = ['notes.outdated-20261101', 'notes.outdated-20261201', 'other.outdated-20261202'].map((name) => ({
+    source: `${name}T000000000Z`,
     mark: 'outdated' as const,
     is_own: true,
   }));
@@ -106,7 +106,10 @@ test('at a terminal, a restore asks once, even if time passes, and then names th
   await context.clock.until(() => context.printed.out.includes('already restoring'), 60_000, 'the second command');
   await restoreReaches(context, 'done');
   assert.equal(await settle(context, running), 0);
-  assert.match(context.printed.out, /kept in:\n {2}notes\.outdated-\w+ on home\nTo read it, .* volume copy /);
+  assert.match(
+    context.printed.out,
+    /kept in:\n {2}notes\.outdated-20261101\w+ on home \(an earlier copy\)\n {2}notes\.outdated-20261201\w+ on home\nTo read it, .* volume copy /,
+  );
 });
 
 test('a restore into a new volume does not ask, and says how to read its files, and the rows of a database', async () => {

@@ -637,6 +637,9 @@ test('one button backs up a whole app, one verifies that backup, and one restore
   await dialog()
     .getByText(/it is not in the backup/)
     .waitFor();
+  await dialog()
+    .getByText(/or choose another backup/)
+    .waitFor();
 });
 
 test("an app's data has the volume with the files that a restore has replaced, and not that of another app", async (t) => {

@@ -5,6 +5,7 @@ import { ActivityProgress, hasEnded, useActivities } from '#dashboard/pages/acti
 import { Action } from '#dashboard/ui/action.tsx';
 import { TextField } from '#dashboard/ui/fields.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
+import { Sentence } from '#dashboard/ui/text.tsx';
 
 interface RestorePathProps {
   /** `stack/NAME` or `SERVICE/SLOT`. */
@@ -70,6 +71,11 @@ function Outcome({ name }: { name: string }) {
         return (
           <Notice tone="bad" title="The restore has not succeeded">
             {details}
+            {move.advice !== undefined && (
+              <div>
+                <Sentence text={move.advice} actions={move.advice_actions} />
+              </div>
+            )}
           </Notice>
         );
       }}

@@ -174,7 +174,8 @@ async function listInRepository(service: string): Promise<(string | undefined)[]
 
 test("the schedule has saved Gitea each minute, and the retention keeps or drops each backup's parts together", async (t) => {
   const scheduled = await production.undisturbed(t, async () => {
-    await waitFor('five backups', async () => (await production.listBackups())[4]);
+    // Even if a day begins among them, the retention has one to drop.
+    await waitFor('six backups', async () => (await production.listBackups())[5]);
     // A frequent schedule keeps its last ten backups, and a daily one three.
     await production.project.ctl('backup', 'schedule', stack, 'default');
     const ended = await waitFor('the end of the last backup', async () => {

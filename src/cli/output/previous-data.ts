@@ -27,13 +27,19 @@ export async function printPreviousData(context: Context, service: string): Prom
     err(`could not ask ${node} for previous data: ${visible(problem)}. ${later}\n`);
 }
 
-/** Returns a line for each copy. It marks those whose volume has a later copy: they lack the last writes. */
-function describeCopies(copies: PreviousData['copies']): string {
-  const sourceOf = (volume: string): string => volume.replace(outdatedSuffix, '');
-  const lines = copies.map(({ node_id: node, volume }) => {
-    const hasLater = copies.some((other) => sourceOf(other.volume) === sourceOf(volume) && other.volume > volume);
-    const isEarlier = outdatedSuffix.test(volume) && hasLater;
-    return `  ${visible(volume)} on ${node}${isEarlier ? ' (an earlier copy)' : ''}\n`;
+type Copy = PreviousData['copies'][number];
+
+function describeCopies(copies: readonly Copy[]): string {
+  const lines = copies.map((copy) => {
+    const note = copies.some((other) => isLater(other, copy)) ? ' (an earlier copy)' : '';
+    return `  ${visible(copy.volume)} on ${copy.node_id}${note}\n`;
   });
   return lines.join('');
+}
+
+/** Checks whether a copy has later writes to the same volume of one node. The copy with the plain name has the last. */
+function isLater({ node_id: node, volume }: Copy, other: Copy): boolean {
+  const source = other.volume.replace(outdatedSuffix, '');
+  if (node !== other.node_id || other.volume === source) return false;
+  return volume === source || (volume.replace(outdatedSuffix, '') === source && volume > other.volume);
 }

@@ -183,6 +183,16 @@ test('if the exchange of two files fails, the present one is still replaced and 
   assert.deepEqual([files(), files('../kept')], [['file=saved'], ['file=later']]);
 });
 
+test('if the program that exchanges two files is killed afterwards, they are not exchanged back', async (t) => {
+  const { files, root, sh } = appOn(t);
+  sh(`mkdir ../bin ../restored ../kept; echo later >file; echo saved >../restored/file
+    printf '%s\\n' '#!/bin/sh' '/usr/bin/perl "$@"; kill $$' >../bin/perl; chmod +x ../bin/perl`);
+  preferPrograms(t, `${root}/bin`);
+
+  await mergeFiles(treesIn(root), [], t.signal);
+  assert.deepEqual([files(), files('../kept')], [['file=saved'], ['file=later']]);
+});
+
 test('a file of a database is refused, and a directory returns without its databases and says so', async (t) => {
   const app = appOn(t);
   app.sh(`mkdir -p pg/global; echo 17 >pg/PG_VERSION; echo saved >pg/global/pg_control; echo saved >note

@@ -520,6 +520,20 @@ test('the retries end if the backup is deleted, and the advice names a time with
   assertFinishes(cluster, newestWhole(cluster.tables, 'shop', at));
 });
 
+test('the retries continue if only the backup of a database that is already replaced is deleted', () => {
+  const cluster = withMixedDatabases();
+  const move = movesOf(cluster.tables).find(({ record }) => record.restore?.databases)?.record ?? assert.fail();
+  const databases = (move.restore?.databases ?? []).map((database) =>
+    database.kept_as === undefined ? database : { ...database, snapshot: 'deadbeef' },
+  );
+  cluster.put('move', { ...move, restore: { parts: [], ...move.restore, databases } }, move.service, move.move_id);
+
+  const loads = recordLoads(cluster, 'done');
+  cluster.wait(3600);
+  cluster.wait(60);
+  assert.deepEqual([loads, cluster.running()], [['app_shop_second'], ['main', 'shop-web']]);
+});
+
 test('the retries end if the node is deleted, and the advice has the confirmation that its machine is off', () => {
   const { backup, cluster } = withMixedVolumes({ withDeployment: false });
   cluster.addNode('n1', { api_port: 9102 });

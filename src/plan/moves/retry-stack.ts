@@ -109,7 +109,9 @@ function isUnfit(tables: ClusterTables, { restore, service: name }: Move, reques
 /** Checks whether no retry of a move can succeed: its node, a service or a backup is deleted, or its data has moved. */
 function isFutile(context: PlanContext, move: Move): boolean {
   const { tables } = context.snapshot;
-  const { databases = [], parts = [] } = move.restore ?? {};
+  const { parts = [] } = move.restore ?? {};
+  // A retry loads no database again.
+  const databases = move.restore?.databases?.filter(({ kept_as: keptAs }) => keptAs === undefined) ?? [];
   const isDeleted = (kind: 'node' | 'service', id: string): boolean =>
     !tables[`${kind}s`].has(id) && !tables.invalid.has(context.key(kind, id));
   const hasMoved = ({ service, slot }: RestorePart): boolean => {
@@ -124,7 +126,7 @@ function isFutile(context: PlanContext, move: Move): boolean {
     isDeleted('node', move.to) ||
     services.some((name) => isDeleted('service', name)) ||
     parts.some(hasMoved) ||
-    lacksBackup(tables, move)
+    lacksBackup(tables, { ...move, restore: { ...move.restore, parts, databases } })
   );
 }
 

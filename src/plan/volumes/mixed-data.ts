@@ -1,5 +1,6 @@
 // Reads the state of a stack whose restore has failed after it may have replaced a part of the data (ADR 67). Pure.
 import type { Move } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { hasEnded, holdsMixedData, movesOf, movesWith, replacesVolumes } from './move-record.ts';
@@ -121,14 +122,15 @@ function serviceCountOf({ meta, services }: ClusterTables, stack: string): numbe
 }
 
 /** Returns a deleted node that had the data of one of these moves last. A restore needs to know that it is off. */
-function deletedNodeOf({ backups, nodes, volumes }: ClusterTables, moves: readonly Move[]): string | undefined {
+function deletedNodeOf(tables: ClusterTables, moves: readonly Move[]): string | undefined {
+  const { backups, clusterId, invalid, nodes, volumes } = tables;
   // The reader may have no access to the nodes.
   if (nodes.size === 0) return undefined;
   return moves
     .flatMap(({ restore }) => restore?.parts ?? [])
     .map(({ service, slot }) => volumes.get(service)?.get(String(slot)) ?? backups.get(service)?.get(String(slot)))
     .map((entry) => entry?.record.node_id)
-    .find((node) => node !== undefined && !nodes.has(node));
+    .find((node) => node !== undefined && !nodes.has(node) && !invalid.has(keyOf(clusterId, 'node', node)));
 }
 
 /** Returns the time of the newest backup that these moves restore. */

@@ -62,7 +62,7 @@ export function addRestoreCommand(group: Command): void {
           ...flags
         },
       ) => {
-        if (snapshot?.startsWith('/')) throw pathAsId(slots, snapshot);
+        if (snapshot?.startsWith('/')) throw pathAsId({ subject: slots, path: snapshot, at, target });
         const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
         if (path !== undefined)
           return restoreOnePath(context, { subject: slots, backup: snapshot, at: time, target, path }, yes, detach);
@@ -101,9 +101,9 @@ export function addRestoreCommand(group: Command): void {
     );
 }
 
-function pathAsId(subject: string, path: string): PhotonError {
-  return new PhotonError('invalid_argument', `${path} is a path, not the id of a backup`, {
-    next: `To restore only that: ${commandLine('restorePath', { subject, path })}`,
+function pathAsId(input: RestorePathInput): PhotonError {
+  return new PhotonError('invalid_argument', `${input.path} is a path, not the id of a backup`, {
+    next: `To restore only that: ${commandLine('restorePath', input)}`,
   });
 }
 

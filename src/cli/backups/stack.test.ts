@@ -75,7 +75,7 @@ test('--path needs the name of a service only if several have that path, and tak
     2,
     /restores \/data\/a of shop-shop\/0 from the backup 00000001/,
   );
-  await ctl('backup restore shop /data/a --yes', 2, /is a path.*backup restore shop --path \/data\/a/s);
+  await ctl('backup restore shop /data/a --at 2h', 2, /is a path.*backup restore shop --path \/data\/a --at 2h/s);
   await ctl('backup restore shop-db --path /data/a --as old --yes', 1, /cannot be used with/);
   assert.deepEqual(await readRecords(context, 'move'), []);
   await ctl('backup restore shop-db --path /data/a --yes --detach', 0, /restoring \/data\/a of shop-db\/0 on a/);

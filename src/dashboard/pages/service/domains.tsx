@@ -2,6 +2,7 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
+import { isRehearsal } from '#model/stacks/clones.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
@@ -59,6 +60,13 @@ export function DomainList({ services, record, urls }: DomainListProps) {
     {},
     { watch: ['ingress', 'tls-report', 'liveness'], enabled: routes.length > 0 },
   );
+  if (isRehearsal(record))
+    return (
+      <Section title="Domains">
+        <Paragraph text="A rehearsal is not published." />
+      </Section>
+    );
+
   const domains = services.flatMap((service) =>
     [...new Set(service.routes?.flatMap(({ host }) => host ?? []))].map((host) => ({ host, service })),
   );

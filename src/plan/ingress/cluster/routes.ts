@@ -111,7 +111,7 @@ export function planIngress(context: PlanContext): IngressPlan {
  * Checks whether the ingress nodes serve the routes of a service. Only the verify probe requests those of a rehearsal.
  * Serving them would order a certificate and reload Caddy twice, which closes connections to all apps.
  */
-function isPublished({ stacks }: ClusterTables, { stack }: Service): boolean {
+function isPublished({ stacks }: ClusterTables, { stack }: Service | Claim): boolean {
   return stack === undefined || !isRehearsal(stacks.get(stack)?.record);
 }
 
@@ -183,8 +183,9 @@ function explainConflict({ claim: { host, path, service }, holder, owner }: Rout
 }
 
 /**
- * Decides which service gets each host and path, the most specific first. Drops reserved hosts and what does not
- * fit into the table, and checks each `forward_auth`. Adds a condition to `reported` for each refusal.
+ * Decides which service gets each host and path, the most specific first. Drops reserved hosts, the routes of
+ * rehearsals and what does not fit into the table, and checks each `forward_auth`. Adds a condition to `reported` for
+ * each refusal.
  */
 function settleClaims(
   context: PlanContext,
@@ -192,8 +193,7 @@ function settleClaims(
 ): ReturnType<typeof settleRoutes> {
   const { tables } = context.snapshot;
   const baseDomain = tables.meta?.record.base_domain;
-  const services = [...tables.services.values()].filter(({ record }) => isPublished(tables, record));
-  const settled = settleRoutes(services, tables.statuses, baseDomain, publishedOfBroken(context));
+  const settled = settleRoutes([...tables.services.values()], tables.statuses, baseDomain, publishedOfBroken(context));
   const report = (service: string, condition: ReportedCondition): void =>
     void reported.set(service, [...(reported.get(service) ?? []), condition]);
   for (const conflict of settled.conflicts) {
@@ -215,7 +215,7 @@ function settleClaims(
   }
 
   const allowed = settled.claims
-    .filter((claim) => !isReserved(claim))
+    .filter((claim) => !isReserved(claim) && isPublished(tables, claim))
     .map((claim) => withNamedPort(tables, claim))
     .map((claim) => (exposesFurtherPort(context, claim) ? { ...claim, isClosed: true } : claim));
   const { claims, refused } = fitIntoTable(tables, allowed);

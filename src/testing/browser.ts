@@ -51,10 +51,11 @@ export async function startBrowser(named?: { host: string; address: string }): P
 }
 
 // axe takes many turns of the page's event loop, and misjudges an element that a live update removes between two.
+// A preview that is being updated is dimmed, so it lacks contrast.
 const runAxe = `(async () => {
-  let hasChanged = false;
+  let hasChanged = document.querySelector('[aria-busy=true]') !== null;
   const observer = new MutationObserver(() => (hasChanged = true));
-  observer.observe(document.body, { subtree: true, childList: true });
+  observer.observe(document.body, { subtree: true, childList: true, attributeFilter: ['aria-busy'] });
   const { violations } = await axe.run({ preload: false, resultTypes: ['violations'] });
   observer.disconnect();
   return { violations, hasChanged };

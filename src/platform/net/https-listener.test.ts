@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
+import { connect as connectTcp } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
@@ -85,4 +86,26 @@ test('handshakes continue after the wall clock is set back', async (t) => {
   await sleep(50);
   now.mock.mockImplementation(() => nowMs - 3_600_000);
   await Promise.all(Array.from({ length: 12 }, shakeHands));
+});
+
+test('closing ends a connection whose handshake is not complete', async (t) => {
+  const listener = await openHttpsListener({
+    listen: '127.0.0.1:0',
+    context: { cert, key },
+    timeoutMs: 2 * patienceMs,
+    most: 10,
+    onRequest: async () => undefined,
+    onDropped: () => undefined,
+    next: '',
+  });
+  const early = connectTcp(listener.address.port, '127.0.0.1').on('error', () => undefined);
+  t.after(() => early.destroy());
+  await once(early, 'connect');
+  // The server accepts in order, so it has the first connection once the second one is secure.
+  const later = connect({ host: '127.0.0.1', port: listener.address.port, rejectUnauthorized: false });
+  t.after(() => later.destroy());
+  await once(later, 'secureConnect');
+  later.on('error', () => undefined);
+
+  await Promise.all([listener.close(0), once(early.resume(), 'close', { signal: AbortSignal.timeout(patienceMs) })]);
 });

@@ -86,7 +86,7 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
     },
     containEach('api_request', onRequest),
   );
-  const closeUpgraded = takeUpgrades(server, onRequest);
+  takeUpgrades(server, onRequest);
   const sessions = new Http2Sessions({
     timeoutMs,
     maxHeaderBytes,
@@ -105,6 +105,7 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
   };
   server.removeAllListeners('secureConnection').on('secureConnection', containEach('api_connection', serve));
   const { countStream, know } = limitConnections(server, options);
+  const sockets = trackSockets(server);
   // Also called for failed handshakes.
   const refuse = (error: NodeJS.ErrnoException, socket: Duplex): void => {
     const late = error.code === 'ERR_HTTP_REQUEST_TIMEOUT';
@@ -127,7 +128,7 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
     know,
     listenAlso: (host) => listenAlso(server, { host, port, backlog: most }, closingListeners),
     renew: (context) => server.setSecureContext(hardened(context)),
-    close: (graceMs) => close(server, sessions, graceMs, closeUpgraded, closingListeners),
+    close: (graceMs) => close(server, sessions, graceMs, sockets, closingListeners),
   };
 }
 
@@ -147,14 +148,22 @@ async function listenAlso(server: Server, at: ListenOptions, closing: Set<Promis
 }
 
 /**
- * Passes on requests to change the protocol. Returns a function that closes their connections, which Node.js no longer
- * knows.
+ * Returns a set that always has the open TCP connections of the server. `closeAllConnections` of Node.js misses those
+ * in a handshake, and those that have changed the protocol.
  */
-function takeUpgrades(server: Server, onRequest: HttpsOptions['onRequest']): () => void {
-  const open = new Set<Duplex>();
+function trackSockets(server: Server): ReadonlySet<Socket> {
+  const sockets = new Set<Socket>();
+  const track = (socket: Socket): void => {
+    sockets.add(socket);
+    socket.once('close', () => sockets.delete(socket));
+  };
+  server.on('connection', containEach('api_connection', track));
+  return sockets;
+}
+
+/** Passes on requests to change the protocol. */
+function takeUpgrades(server: Server, onRequest: HttpsOptions['onRequest']): void {
   const take = (socket: TLSSocket, request: IncomingMessage, head: Buffer): Promise<void> => {
-    open.add(socket);
-    socket.once('close', () => open.delete(socket));
     socket.on('error', () => undefined);
     if (head.length > 0) socket.unshift(head);
     const response = new ServerResponse(request);
@@ -169,9 +178,6 @@ function takeUpgrades(server: Server, onRequest: HttpsOptions['onRequest']): () 
     if (socket === request.socket) contained(socket as TLSSocket, request, head);
     else socket.destroy();
   });
-  return () => {
-    for (const socket of open) socket.destroy();
-  };
 }
 
 function hardened(context: SecureContextOptions): SecureContextOptions {
@@ -282,16 +288,15 @@ async function close(
   server: Server,
   sessions: Http2Sessions,
   graceMs: number,
-  closeUpgraded: () => void,
+  sockets: ReadonlySet<Socket>,
   others: Iterable<Promise<void>>,
 ): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   server.closeIdleConnections();
   sessions.close();
   const forced = setTimeout(() => {
-    server.closeAllConnections();
     sessions.destroy();
-    closeUpgraded();
+    for (const socket of sockets) socket.destroy();
   }, graceMs);
   await Promise.all([closed, ...others]);
   clearTimeout(forced);

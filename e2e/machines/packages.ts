@@ -4,6 +4,7 @@ import { createReadStream, existsSync, globSync, readdirSync, readFileSync } fro
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { programDir } from '#testing/programs.ts';
+import { formatField } from '#model/install/installation.ts';
 import { formatVersion } from '#model/store/format.ts';
 import { packDeb } from '#package/formats.ts';
 import { buildRelease } from '#package/release.ts';
@@ -104,7 +105,7 @@ export async function buildVariant(
     sed -i -z -E 's/formatVersion=\\n?${formatVersion}\\b/formatVersion=${newFormat}/; s/\\{\\n?version:\\n?"${ownVersion}"\\n?\\}/{version:"${version}"}/' $(ls photoncloud-* | grep -v node)
     sed -i 's/"${ownVersion}/"${version}/g; s/"format":${formatVersion}/"format":${newFormat}/' release.json
     ${inserts.join('\n')}
-    cd /srv; sed -i 's/^Version: .*/Version: ${version}/' tree/DEBIAN/control
+    cd /srv; sed -i 's/^Version: .*/Version: ${version}/; s/^${formatField}: .*/${formatField}: ${newFormat}/' tree/DEBIAN/control
     dpkg-deb -Znone --build tree ${version}.deb; rm -r tree`);
 }
 

@@ -4,7 +4,7 @@
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { dependencies } from '#model/install/dependencies.ts';
-import { architectures, installPaths, linkedPrograms } from '#model/install/installation.ts';
+import { architectures, formatField, installPaths, linkedPrograms } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { type Release, removeShortLinkScript } from '#platform/system/release.ts';
 
@@ -58,6 +58,7 @@ Installed-Size: ${Number.parseInt(await runProgram('du', ['-sk', tree]))}
 Depends: libc6 (>= 2.34), libstdc++6, ${dependencies.map(({ deb }) => deb).join(', ')}
 Recommends: docker.io | docker-ce | moby-engine | podman, docker-buildx | docker-buildx-plugin | moby-buildx, caddy, keepalived, git, openssh-client, rsync, restic, rclone, sqlite3, iputils-ping, bsdutils, conntrack
 Suggests: wireguard-tools
+${formatField}: ${release.format}
 Description: ${summary}
  ${description}
 `;

@@ -113,3 +113,6 @@ export const appJournal = 'photoncloud';
  */
 export const needsFullPackage =
   'This command needs all of PhotonCloud, not only its CLI: install the .deb, the .rpm or the tarball on a Linux machine, and run it there';
+
+/** The field of the .deb that has the release's format. A machine reads it from apt's lists, before it installs. */
+export const formatField = 'PhotonCloud-Format';

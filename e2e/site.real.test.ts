@@ -30,14 +30,14 @@ const searches = {
   'audit log': 'audit-log',
   SSO: 'sso',
   'health check': 'health-checks',
-  'cron job': 'cron-jobs',
+  'cron job': 'jobs',
   'disaster recovery': 'disaster-recovery',
   firewall: 'firewall',
   backup: 'volume-backups',
   letsencrypt: 'https',
   'how do I restore my backups': 'restore',
   'migration before deploy': 'jobs',
-  'import sql dump': 'import-data',
+  'import sql dump': 'move-data',
   'redirect old domain': 'routes',
   'staging password': 'routes',
 };
@@ -114,8 +114,8 @@ test('the sidebar has the five parts, and leads to a guide, a generated page and
     'Development',
   ]);
   await sidebar.getByText('Security', { exact: true }).last().click();
-  await sidebar.getByRole('link', { name: 'Signed images' }).click();
-  await shows(page, 'Require signed images');
+  await sidebar.getByRole('link', { name: 'Node policy' }).click();
+  await shows(page, 'Limit what the cluster may do on a machine');
   await sidebar.getByRole('link', { name: 'Records and manifests' }).click();
   await sidebar.getByRole('link', { name: 'Service', exact: true }).click();
   await shows(page, /^Service/);
@@ -157,6 +157,6 @@ test('on a phone, the menu and the search lead to pages, and no page is wider th
   await page.getByRole('button', { name: 'Search' }).click();
   await page.locator('#localsearch-input').fill('cosign');
   await page.locator('.VPLocalSearchBox a.result').first().click();
-  await shows(page, 'Require signed images');
+  await shows(page, 'Limit what the cluster may do on a machine');
   await fits();
 });

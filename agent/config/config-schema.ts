@@ -95,7 +95,8 @@ function driverSection(driver: DriverName): object {
 
 const switchDescriptions: Record<PolicySwitch, string> = {
   logs: 'Whether users may [read the logs of apps](docs/guides/logs.md) through the agent, and whether the agent forwards them.',
-  tunnel: 'Whether users may connect to apps with [`network port-forward`](docs/guides/port-forward.md).',
+  tunnel:
+    'Whether users may connect to apps with [`network port-forward`](docs/guides/debug.md#port-forwarding-reach-a-service-from-your-machine).',
   usage:
     'Whether users may see the [CPU and memory usage](docs/guides/usage.md) of the machine and its apps, and run `doctor network` and `doctor os` there.',
   debug:
@@ -104,7 +105,7 @@ const switchDescriptions: Record<PolicySwitch, string> = {
   volumes:
     'Whether users may delete [volumes](docs/guides/volumes.md), search for existing data, [take over containers](docs/guides/take-over.md) of Docker Compose, and send directories.',
   reboot: 'Whether operators may [reboot the machine](docs/guides/drain.md) through the agent.',
-  git: 'Whether the node [fetches repositories and builds their images](docs/guides/builders.md), if it has the role `builder`.',
+  git: 'Whether the node [fetches repositories and builds their images](docs/guides/builds.md#set-up-builder-nodes), if it has the role `builder`.',
 };
 
 /** The default of `caddy.user`. */
@@ -136,7 +137,7 @@ const policy = section({
   registries: {
     type: 'array',
     description:
-      'Hosts of the registries whose images may run, such as `docker.io`. Default: all. With this setting or `signed_by`, the node accepts no [pushed or built images](docs/guides/local-images.md).',
+      'Hosts of the registries whose images may run, such as `docker.io`. Default: all. With this setting or `signed_by`, the node accepts no [pushed or built images](docs/guides/images.md#build-and-send-images-without-a-registry).',
     maxItems: maxEntries,
     items: {
       type: 'string',
@@ -146,7 +147,7 @@ const policy = section({
   },
   signed_by: described(
     paths,
-    'Files with public keys. Only images that are [signed with one of them](docs/guides/signed-images.md) may run.',
+    'Files with public keys. Only images that are [signed with one of them](docs/guides/node-policy.md#require-signed-images) may run.',
   ),
   low_ports: described(flag, 'Whether a `host_port`, also one in `run.publish`, may be below 1024.'),
   local_calls: described(

@@ -189,7 +189,7 @@ async function refuseIgnoredFlags(
       'invalid_argument',
       `this machine is ${nameOf(config)}, and can't also join the cluster ${found?.clusterId}`,
       {
-        next: 'First remove it from its cluster: docs/guides/remove-machine.md',
+        next: 'First remove it from its cluster: docs/guides/add-machines.md#remove-or-replace-a-machine',
       },
     );
   if (ip === undefined) return;

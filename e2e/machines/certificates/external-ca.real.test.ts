@@ -1,4 +1,4 @@
-// A cluster with an external CA, as docs/guides/external-ca.md describes it: install, join, calls, a rotation and a
+// A cluster with an external CA, as docs/guides/certificates.md#use-an-external-ca-your-own-pki describes it: install, join, calls, a rotation and a
 // restore.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

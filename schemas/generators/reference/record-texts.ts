@@ -70,7 +70,7 @@ backup: { schedule: "0 3 * * *", time_zone: Europe/Berlin }`,
   },
   node: {
     summary: 'a machine, with its roles and labels',
-    purpose: `A Node is a machine of the cluster. It is created when the machine [joins](docs/guides/add-machines.md). Change it with \`photoncloud-ctl edit node NAME\` to give the machine roles and labels, by which services [choose their machines](docs/guides/placement.md).
+    purpose: `A Node is a machine of the cluster. It is created when the machine [joins](docs/guides/add-machines.md). Change it with \`photoncloud-ctl edit node NAME\` to give the machine roles and labels, by which services [choose their machines](docs/guides/scaling.md#choose-where-a-service-runs).
 
 This machine runs apps and serves routes, and has two labels:`,
     example: `kind: Node
@@ -95,7 +95,7 @@ access: allow`,
   },
   quota: {
     summary: 'the most CPU and memory that a stack may reserve',
-    purpose: `A [Quota](docs/guides/quotas.md) limits the CPU and memory that the instances of a stack may reserve together. Each service of the stack then needs \`resources\`. No instance starts beyond the quota, but running instances stay. Only operators of the cluster can write it.
+    purpose: `A [Quota](docs/guides/resource-limits.md#give-a-stack-a-quota) limits the CPU and memory that the instances of a stack may reserve together. Each service of the stack then needs \`resources\`. No instance starts beyond the quota, but running instances stay. Only operators of the cluster can write it.
 
 This one gives a stack four cores and 8 GiB:`,
     example: `kind: Quota
@@ -154,7 +154,7 @@ port: 9000`,
   },
   'job-run': {
     summary: 'one run of a job, with its result',
-    purpose: `A JobRun is one run of a [job](docs/guides/jobs.md). \`photoncloud-ctl job run\` creates it, and so does the controller for a [cron job](docs/guides/cron-jobs.md). The controller then records the progress and the exit code in it.
+    purpose: `A JobRun is one run of a [job](docs/guides/jobs.md). \`photoncloud-ctl job run\` creates it, and so does the controller for a [cron job](docs/guides/jobs.md#schedule-cron-jobs). The controller then records the progress and the exit code in it.
 
 This manifest has a job, and requests a run of it:`,
     example: `kind: Job

@@ -203,7 +203,7 @@ x-photoncloud:
       'Read its output': 'logs --run shop-report',
     },
     fields: ['service.schedule', 'service.job'],
-    guides: ['cron-jobs'],
+    guides: ['jobs'],
   },
   routes: {
     summary: 'domains, HTTPS, redirects and basic authentication',
@@ -267,7 +267,7 @@ access: allow`,
     constraints: [node.labels.disk == ssd]`),
     examples: { 'Label a node': 'node label node-2 disk=ssd', 'See where the replicas run': 'get instances shop-web' },
     fields: ['service.placement'],
-    guides: ['scaling', 'placement'],
+    guides: ['scaling'],
   },
   'rolling-update': {
     summary: 'zero-downtime deployments, canaries, automatic rollback',
@@ -279,7 +279,7 @@ x-photoncloud:
   update: { deadline_s: 300 }`),
     examples: { 'Roll back a stack by hand': 'rollout undo shop', 'Roll back one service': 'rollout undo shop-web' },
     fields: ['service.update'],
-    guides: ['rollouts', 'canary'],
+    guides: ['rollouts'],
   },
   'database-password': {
     summary: 'change or rotate a leaked database password',

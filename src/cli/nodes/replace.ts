@@ -42,7 +42,7 @@ function describeReplaced(result: Replaced, host: string | undefined): string {
 
 /** Returns what the operator must still take care of. */
 function listWarnings(result: Replaced, host: string | undefined): string[] {
-  const guide = 'docs/guides/remove-machine.md';
+  const guide = 'docs/guides/add-machines.md';
   const warnings = [`keep the old machine off, or it starts its apps again: ${guide}#if-the-old-machine-returns`];
   if (host !== undefined && result.store === 'etcd')
     warnings.push(

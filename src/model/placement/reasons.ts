@@ -38,7 +38,7 @@ export const placementReasons = {
       if (rule === 'deployers') return deployersAdvice;
       if (rule === 'max_per_node') return 'add a node: placement.max_per_node allows no more on the present ones';
       if (rule === 'share')
-        return 'add a node, run fewer instances of the stack, or ask an operator to raise its share: see docs/guides/quotas.md';
+        return 'add a node, run fewer instances of the stack, or ask an operator to raise its share: see docs/guides/resource-limits.md#give-a-stack-a-quota';
       return 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports';
     },
   ),

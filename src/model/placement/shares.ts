@@ -76,5 +76,5 @@ export function adviceOnShare({ pool, stack }: Omit<Share, 'share'>): string | A
 }
 
 export function adviceOnQuota(pool: string, stack: string): Advice {
-  return advise`ask an operator to raise ${pool} in its quota: ${editCommand('quota', stack)}. To create a quota, see docs/guides/quotas.md`;
+  return advise`ask an operator to raise ${pool} in its quota: ${editCommand('quota', stack)}. To create a quota, see docs/guides/resource-limits.md#give-a-stack-a-quota`;
 }

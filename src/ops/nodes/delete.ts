@@ -162,7 +162,7 @@ async function deleteOnce(
   const warnings = warningsAfter(node, closedAdmissions, alive);
   if (controllers !== 'none')
     warnings.push(
-      'its machine still runs a controller, and perhaps the store. Before you uninstall it, read docs/guides/remove-machine.md',
+      'its machine still runs a controller, and perhaps the store. Before you uninstall it, read docs/guides/add-machines.md#remove-or-replace-a-machine',
     );
   return {
     kind: 'node',

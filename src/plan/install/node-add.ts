@@ -140,7 +140,7 @@ export function refuseOtherInstallation(
       'invalid_argument',
       `it is node/${installed.nodeId} already, and would not become node/${nodeId}`,
       {
-        next: advise`To keep that id: ${commandFor('addNodes', { hosts: ['HOST'], node: installed.nodeId })}. For another id, first remove the node: docs/guides/remove-machine.md`,
+        next: advise`To keep that id: ${commandFor('addNodes', { hosts: ['HOST'], node: installed.nodeId })}. For another id, first remove the node: docs/guides/add-machines.md#remove-or-replace-a-machine`,
       },
     );
   const hasRelease = installed.releaseId !== '';

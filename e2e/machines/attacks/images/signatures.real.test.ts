@@ -13,7 +13,7 @@ import { worded } from '#e2e/scenarios/wording.ts';
 import type { Node } from '#model/core/generated.ts';
 
 const registry = '127.0.0.1:5000';
-/** As in docs/guides/signed-images.md: the machine can't reach Sigstore's servers. The format stays the default. */
+/** As in docs/guides/node-policy.md#require-signed-images: the machine can't reach Sigstore's servers. The format stays the default. */
 const offline = '--yes --use-signing-config=false --tlog-upload=false';
 
 let cluster: InstalledCluster;

@@ -72,7 +72,7 @@ export const accessTexts: CommandTexts = {
     args: user,
     examples: { 'Free the name of a user': 'user delete anna' },
   },
-  'user token': { summary: 'create API tokens for CI pipelines and scripts', guides: ['api-tokens', 'ci'] },
+  'user token': { summary: 'create API tokens for CI pipelines and scripts', guides: ['ci'] },
   'user token create': {
     summary: 'create an API token, and print it once',
     text: 'Create an API token, and print it once, with the command that logs another machine in. `explain connection` shows how a pipeline uses it.',

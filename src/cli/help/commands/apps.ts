@@ -62,7 +62,7 @@ export const appTexts: CommandTexts = {
     summary: 'roll out the revision of the canaries',
     text: 'Replace all instances with the revision of the canaries. For a stack, promote each service that has canaries. `explain rolling-update` shows how a service gets canaries.',
     examples: { 'Finish a canary deployment': 'rollout promote shop-web --wait' },
-    guides: ['canary'],
+    guides: ['rollouts'],
   },
   exec: {
     summary: 'run a command or a shell in a running container',
@@ -102,7 +102,7 @@ export const appTexts: CommandTexts = {
       ports: 'LOCAL, LOCAL:REMOTE or :REMOTE; without LOCAL, any free port is used',
     },
     examples: { 'Reach a database at localhost:15432': 'network port-forward shop-db 15432:5432' },
-    guides: ['port-forward'],
+    guides: ['debug'],
   },
   env: {
     summary: 'list and set environment variables',
@@ -257,7 +257,7 @@ export const appTexts: CommandTexts = {
   job: {
     summary: 'run one-off commands, jobs and cron jobs',
     text: 'A job is a service that runs to completion, on request or on a schedule. `explain cron-job` shows how to define one, and `logs --run` prints the output of a run.',
-    guides: ['jobs', 'cron-jobs'],
+    guides: ['jobs'],
   },
   'job exec': {
     summary: 'run a one-off command in a new container',
@@ -281,14 +281,14 @@ export const appTexts: CommandTexts = {
     args: { run },
     examples: { 'Stop a run that hangs': 'job stop shop-report-20261220-084729-8b93' },
   },
-  'cluster image': { summary: 'send a local image to the nodes, without a registry', guides: ['local-images'] },
+  'cluster image': { summary: 'send a local image to the nodes, without a registry', guides: ['images'] },
   'cluster image push': {
     summary: "send an image of this machine's Docker to the nodes",
     text: "Send an image of this machine's Docker to the nodes, and print the id by which a manifest names it in `run.image`. For a compose file, use `stack deploy --build`.",
     args: { image: 'name of the image in Docker' },
     examples: { 'Send an image to all nodes': 'cluster image push hello:1' },
   },
-  'cluster registry': { summary: 'log the cluster in to private image registries', guides: ['registries'] },
+  'cluster registry': { summary: 'log the cluster in to private image registries', guides: ['images'] },
   'cluster registry login': {
     summary: 'check and save a login for all nodes',
     text: 'Check and save the login with which the nodes pull from a private registry. The password or token comes from a prompt or from stdin.',

@@ -56,7 +56,7 @@ export const clusterTexts: CommandTexts = {
   'cluster cert': {
     summary: 'manage the internal certificates and the CA',
     text: 'Manage the certificates with which nodes and services know each other. For the certificates of domains, see `domain list`.',
-    guides: ['certificates', 'external-ca'],
+    guides: ['certificates'],
   },
   'cluster cert list': {
     summary: 'list certificates and CAs, with holder and expiry',
@@ -100,7 +100,7 @@ export const clusterTexts: CommandTexts = {
       'Start a rotation with its answer': 'cluster cert rotate-ca --signed-ca cluster-ca.crt company-root.crt',
       'Leave that PKI': 'cluster cert rotate-ca --self-signed',
     },
-    guides: ['certificates', 'external-ca'],
+    guides: ['certificates'],
   },
   'cluster cert init': {
     summary: 'create the CA of a cluster that has none',

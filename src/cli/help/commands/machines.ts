@@ -17,13 +17,13 @@ export const machineTexts: CommandTexts = {
       'Restore a cluster that has lost all machines':
         'install --restore https://s3.example.com/backups --machines-are-off',
     },
-    guides: ['firewall', 'sites', 'external-ca', 'disaster-recovery'],
+    guides: ['firewall', 'sites', 'certificates', 'disaster-recovery'],
   },
   'node uninstall': {
     summary: 'remove PhotonCloud from this machine',
     text: 'Stop PhotonCloud on this machine, and remove its units, firewall rules and containers. Volumes and settings stay, unless you add --purge.',
     examples: { 'Stop it, and keep the data': 'node uninstall', 'Also delete all data': 'node uninstall --purge' },
-    guides: ['uninstall'],
+    guides: ['add-machines'],
   },
   'cluster upgrade': {
     summary: 'upgrade PhotonCloud on all machines',
@@ -90,7 +90,7 @@ export const machineTexts: CommandTexts = {
     text: 'Set or remove labels of a node. `explain placement` shows how a service chooses nodes by them.',
     args: { labels: 'NAME=VALUE sets a label, and NAME- removes it' },
     examples: { 'Set one label, and remove another': 'node label node-2 disk=ssd zone-' },
-    guides: ['placement'],
+    guides: ['scaling'],
   },
   'node cordon': {
     summary: 'keep new instances off a node; running ones stay',
@@ -137,13 +137,13 @@ export const machineTexts: CommandTexts = {
     summary: 'drain a running machine, and remove it',
     text: 'Move the instances of a node to other nodes, with their volumes. A service with a volume runs during the copy, and stops briefly at its end. Then revoke the certificates of the node, and delete it. Unused volumes and outdated copies stay on the machine, and the command names them. To move bind mounts too, first run `node drain NODE --with-paths --wait`. Afterwards, run `node uninstall` on the machine.',
     examples: { 'Remove a server from the cluster': 'node leave node-3' },
-    guides: ['remove-machine'],
+    guides: ['add-machines'],
   },
   'node delete': {
     summary: 'delete a node, and revoke its certificates',
     text: 'Revoke the certificates of a node, and delete it. For a machine that still runs, use `node leave`. For a dead machine of the control plane, use `node replace`.',
     examples: { 'Remove a machine that is lost': 'node delete node-3' },
-    guides: ['remove-machine'],
+    guides: ['add-machines'],
   },
   'node replace': {
     summary: 'remove a dead machine, and add a new one in its place',
@@ -153,7 +153,7 @@ export const machineTexts: CommandTexts = {
       'Replace a dead machine': 'node replace node-3 root@10.0.0.4',
       'Only remove it': 'node replace node-3',
     },
-    guides: ['remove-machine'],
+    guides: ['add-machines'],
   },
   'cluster rebalance': {
     summary: 'spread running instances over new nodes',

@@ -27,7 +27,7 @@ export const observeTexts: CommandTexts = {
   activity: {
     summary: 'list, follow and cancel long work, such as moves',
     text: 'An activity is long work that the controller carries out, such as a move of data, a restore, a drain, a reboot, a database upgrade or a backup that you have requested. It continues if you interrupt its command.',
-    guides: ['activities'],
+    guides: ['events'],
   },
   'activity list': {
     summary: 'list the activities that are under way, or of the last day',
@@ -132,7 +132,7 @@ export const observeTexts: CommandTexts = {
     args: channel,
     examples: { 'Delete a channel': 'cluster alert delete ops' },
   },
-  'cluster log-forwarding': { summary: 'send all logs to Loki or VictoriaLogs', guides: ['log-forwarding'] },
+  'cluster log-forwarding': { summary: 'send all logs to Loki or VictoriaLogs', guides: ['logs'] },
   'cluster log-forwarding enable': {
     summary: 'set or replace the receiver of the logs',
     text: 'Set or replace the receiver of all logs, after it has accepted a test line.',

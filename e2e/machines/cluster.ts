@@ -106,7 +106,7 @@ const agentFile = '/etc/photoncloud/node-agent.toml';
 /** Starts the agent of a machine that has joined with `--no-start`. */
 export async function startAgent(machine: Machine): Promise<void> {
   await machine.must(`cd /etc/systemd/system; units=/opt/photoncloud/current/units
-    cp $units/photoncloud-agent.service .; install -D -m 644 $units/docker-scope.conf docker-.scope.d/photoncloud.conf
+    cp $units/photoncloud-{agent,rescue}.service .; install -D -m 644 $units/docker-scope.conf docker-.scope.d/photoncloud.conf
     systemctl enable --now photoncloud-agent`);
 }
 

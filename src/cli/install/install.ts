@@ -109,6 +109,10 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
     .description("roll back to this program's release, after another one did not become ready")
     .runAlone(async () => (await import('#install/upgrade/activate.ts')).revert(host));
   machine
+    .command('rescue')
+    .description('serve the rescue page while the agent or the controller crash-loops')
+    .runAlone(async () => (await import('#install/rescue/rescue.ts')).serveRescuePage(host));
+  machine
     .command('renew')
     .description("renew the certificates of this machine's store and operators that are due, and follow a new address")
     .runAlone(async () => (await import('#install/renewal/renew.ts')).renewMachine(host));

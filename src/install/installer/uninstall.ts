@@ -11,6 +11,7 @@ import {
   etcdPaths,
   installPaths,
   linkedPrograms,
+  rescueUnit,
   unitProgramNames,
   unitPrograms,
   unitUsers,
@@ -57,6 +58,7 @@ export async function uninstall(
     terminal.err(`removing ${program}.service\n`);
     await removeUnit(program);
   }
+  await removeUnit(rescueUnit);
   if (existsSync(defaultConfigFile)) {
     terminal.err(`removing apps and rules${purge ? ', and deleting volumes' : ''}\n`);
     const agentOutput = await runProgram(join(release.dir, 'photoncloud-agent'), [

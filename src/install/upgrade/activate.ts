@@ -9,7 +9,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
-import { installPaths, type UnitProgram } from '#model/install/installation.ts';
+import { installPaths, rescueUnit, type UnitProgram } from '#model/install/installation.ts';
 import { checkFit } from '#plan/install/upgrade/upgrade.ts';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { runProgram } from '#platform/system/exec.ts';
@@ -188,6 +188,8 @@ export async function endTrial(): Promise<void> {
   if (!isOnTrial()) return;
   // The timer may be gone.
   await systemctl('stop', revertTimer).catch(() => undefined);
+  // It would keep the release that has crashed. If it is still needed, the next crash starts it again.
+  await systemctl('stop', rescueUnit).catch(() => undefined);
   await systemctl('disable', '--no-reload', revertService);
   await rm(installPaths.revertUnit, { force: true });
   await syncUnits();

@@ -51,7 +51,9 @@ export const unitUsers = Object.values(unitPrograms).flatMap((program) => ('user
 
 /** Restores the WireGuard interface before those programs start. It has no process that an upgrade must restart. */
 export const wireguardUnit = 'photoncloud-wireguard';
-export type Unit = UnitProgram | typeof wireguardUnit;
+/** Serves the rescue page. It is not enabled: the agent's and the controller's units start it after a crash. */
+export const rescueUnit = 'photoncloud-rescue';
+export type Unit = UnitProgram | typeof wireguardUnit | typeof rescueUnit;
 
 /** Where the documentation is after an installation from a package or a tarball. */
 export const docsDirectory = `${installPaths.current}/share/doc/photoncloud/docs`;
@@ -76,6 +78,8 @@ export const installPorts = {
   otherControllerHealth: 8441,
   agentHealth: 9101,
   agent: 9102,
+  /** Below 1024, so that no other user of the machine can imitate the page, and no controller can need the port. */
+  rescue: 911,
   routes: 80,
   secureRoutes: 443,
 } as const;

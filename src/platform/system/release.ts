@@ -12,6 +12,7 @@ import {
   isReleaseId,
   linkedPrograms,
   type ReleaseInfo,
+  rescueUnit,
   shortLink,
   type Unit,
 } from '#model/install/installation.ts';
@@ -141,7 +142,11 @@ export const unitIn = (dir: string, program: Unit | 'photoncloud-revert'): Promi
  * a running one.
  */
 export async function startUnit(program: Unit, verb: 'start' | 'restart' = 'start'): Promise<void> {
-  await diskFiles.write(unitFileOf(program), await unitIn(installPaths.current, program), 0o644);
+  const text = await unitIn(installPaths.current, program);
+  await diskFiles.write(unitFileOf(program), text, 0o644);
+  // The current release may be one without a rescue page.
+  if (text.includes(rescueUnit))
+    await diskFiles.write(unitFileOf(rescueUnit), await unitIn(installPaths.current, rescueUnit), 0o644);
   if (program === 'photoncloud-agent')
     for (const dropIn of scopeDropIns)
       await runProgram('install', ['-D', '-m', '644', join(installPaths.current, 'units/docker-scope.conf'), dropIn]);

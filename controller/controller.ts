@@ -389,6 +389,11 @@ export class Controller {
     return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
   }
 
+  /** Returns the cluster as a planner sees it; undefined unless `knowsCluster`. */
+  snapshot(): ClusterSnapshot | undefined {
+    return this.knowsCluster() ? this.#view.snapshot(this.#mirror.revision) : undefined;
+  }
+
   /** Finds the problems within a time limit. Throws `too_large`: the leader then freezes the record that is slow. */
   findProblems(facts: ProblemFacts): ClusterProblem[] {
     try {

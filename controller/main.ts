@@ -44,6 +44,7 @@ import { clusterTargetOf, dataPlaces } from '#plan/install/recovery/cluster-back
 import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluster-backups.ts';
 import { DnsCertificates } from './ingress/dns-certificates.ts';
 import { createControllerMetrics } from './metrics.ts';
+import { startMaintenanceWindow } from './reboots/maintenance-window.ts';
 import { Deployments } from './stacks/deployments.ts';
 import { Disposables } from './stacks/disposables.ts';
 import { Follower } from './stacks/follower.ts';
@@ -94,6 +95,12 @@ async function run(signal: AbortSignal): Promise<void> {
   const leaderPorts = createLeaderPorts(settings, ports, controller);
   const inspect = () => shared.inspector.state();
   const alerts = new Alerts({ ...leaderPorts, inspect, send: sendAlert });
+  const maintenanceWindow = startMaintenanceWindow({
+    ...leaderPorts,
+    inspect,
+    snapshot: () => controller.snapshot(),
+    voters: () => shared.inspector.voters(),
+  });
   const stacks = startStackWork(leaderPorts, api, controller);
   const dnsCertificates =
     api && new DnsCertificates({ ...leaderPorts, vault: api.vault, tables: () => knownTables(controller) });
@@ -111,6 +118,7 @@ async function run(signal: AbortSignal): Promise<void> {
   timeKeeper?.cancel();
   await shared.kills.close();
   backups?.close();
+  maintenanceWindow.cancel();
   await stacks.close();
   await dnsCertificates?.close();
   await alerts.close();

@@ -107,7 +107,7 @@ export function createNamedParts(wiring: Wiring) {
     localNames: (before) => localNames.report(before),
     osUpdate: () => osUpdates?.report(),
     conditions: () =>
-      [saved, reboots, memory, routeErrors, common.wireguard, common.ufw, common.forwarder].flatMap(
+      [saved, reboots, osUpdates, memory, routeErrors, common.wireguard, common.ufw, common.forwarder].flatMap(
         (part) => part?.conditions() ?? [],
       ),
     onDue: (isHeartbeat) => mark(isHeartbeat ? heartbeatKey : 'report'),

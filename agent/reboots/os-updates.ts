@@ -7,6 +7,8 @@ import type { Part, PassResult } from '#agent/core/part.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Node, OsUpdate } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
+import { skipsOf } from '#plan/install/upgrade/unattended.ts';
 import {
   isOpen,
   nextOfUpdate,
@@ -18,6 +20,7 @@ import {
   whyInactive,
   withState,
 } from '#plan/reboots/os-update.ts';
+import { version } from '#platform/version.ts';
 import { parseUpdate } from './updater.ts';
 
 type OsUpdatesOptions = Pick<AgentInterfaces, 'clock' | 'facts' | 'files' | 'log' | 'policy'> & {
@@ -84,6 +87,11 @@ export class OsUpdates implements Part {
       ...(message && { message: publicText(message) }),
       ...(cause && { waits_for: publicText(cause) }),
     };
+  }
+
+  conditions(): ConditionView[] {
+    const skips = skipsOf(this.#saved, { version, bootId: this.#options.facts.bootId });
+    return skips.map((skip) => ({ type: skip.reason, ...skip }));
   }
 
   async #repeat(): Promise<void> {

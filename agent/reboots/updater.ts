@@ -79,11 +79,9 @@ export async function runUpdateStep(
     throw new PhotonError('conflict', 'no update is ordered', { next: `To start one: ${commandLine('updateOs')}` });
   const save = (next: SavedUpdate): Promise<void> => diskFiles.write(path, `${JSON.stringify(next)}\n`, 0o600);
   const onWait = (cause: string): Promise<void> => save({ ...saved, waits_for: cause });
+  const aptOptions = { signal, print, onWait, unattended: saved.unattended };
   const steps = {
-    apt: {
-      checking: () => checkApt({ signal, print, onWait }),
-      installing: () => installApt({ signal, print, onWait }),
-    },
+    apt: { checking: () => checkApt(aptOptions), installing: () => installApt(aptOptions) },
     rauc: { checking: () => checkBundle(bundle, signal), installing: () => installBundle(bundle, signal) },
   };
   const result = await steps[updater][saved.state]().then(

@@ -64,6 +64,7 @@ import { addMeshCommands } from '#cli/network/mesh.ts';
 import { addPolicyCommands } from '#cli/network/policy.ts';
 import { addJobCommands } from '#cli/jobs/job.ts';
 import { addProblemsCommand } from '#cli/explain/problems.ts';
+import { addMaintenanceCommands } from '#cli/reboots/maintenance.ts';
 import { addLogForwardingCommands } from '#cli/logs/forwarding.ts';
 import { addLogsCommand } from '#cli/logs/index.ts';
 import { addPortForwardCommand } from '#cli/network/port-forward/index.ts';
@@ -369,6 +370,7 @@ function addClusterGroup(cluster: Command, host: Host, installHost: InstallHost)
   addRebalanceCommand(cluster);
   addControlPlaneCommands(cluster, installHost, stdin);
   addAlertCommands(cluster, stdin);
+  addMaintenanceCommands(cluster);
   addLogForwardingCommands(cluster, stdin);
   addRegistryCommands(cluster, stdin);
   addImageCommands(cluster, env);

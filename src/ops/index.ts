@@ -157,6 +157,7 @@ export { findTunnelDestination } from '#ops/network/tunnels.ts';
 export { deleteNode, leaveNode } from './nodes/delete.ts';
 export { cordonNode, drainNode, resumeNode, uncordonNode } from './nodes/intent.ts';
 export { previewRebalance, startRebalance } from '#ops/moves/rebalance.ts';
+export { setMaintenanceWindow, showMaintenanceWindow, unsetMaintenanceWindow } from '#ops/reboots/maintenance.ts';
 export { previewReboot, startReboot } from '#ops/reboots/reboot.ts';
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';

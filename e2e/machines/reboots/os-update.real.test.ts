@@ -11,26 +11,14 @@ import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { containerOf, holderOf, mustCtl, startOn } from '#e2e/machines/moving.ts';
 import { buildVariant, unpackBase } from '#e2e/machines/packages.ts';
 import type { Running } from '#e2e/machines/shell.ts';
+import { installed, publish, sources } from './testing/repository.ts';
 
 let cluster: InstalledCluster;
 let one: Machine;
 let two: Machine;
 
 const agent = { os_update: { updater: 'apt' } };
-const sources = 'deb [trusted=yes] file:/srv ./\n';
-const index = `cd /srv; for deb in *.deb; do
-  dpkg-deb --field $deb; printf 'Filename: %s\\nSize: %s\\nSHA256: %.64s\\n\\n' $deb $(stat -c %s $deb) "$(sha256sum <$deb)"; done >Packages`;
 
-/** Adds a version of the package `demo` to a machine's repository. It has one configuration file. */
-async function publish(machine: Machine, version: number, postinst = ''): Promise<void> {
-  const control = `Package: demo\nVersion: ${version}\nArchitecture: all\nMaintainer: tests\nDescription: demo\n`;
-  await machine.must(`cd $(mktemp -d); chmod 755 .; mkdir DEBIAN etc; echo ${version} >etc/demo.conf; echo /etc/demo.conf >DEBIAN/conffiles
-    printf %s ${quote(control)} >DEBIAN/control; printf '#!/bin/sh -e\\n%s\\n' ${quote(postinst)} >DEBIAN/postinst; chmod 755 DEBIAN/postinst
-    dpkg-deb --build . /srv/demo-${version}.deb; ${index}`);
-}
-
-const installed = (machine: Machine): Promise<string> =>
-  machine.must("dpkg-query --show --showformat='${Version} ${db:Status-Status}' demo");
 const nodeOf = async ({ name }: Machine): Promise<Node> =>
   (await readRecord(cluster, `nodes/${name}`)) as unknown as Node;
 const update = (flags: string): Running =>

@@ -66,7 +66,7 @@ cluster_id: demo
 environment: prod
 acme: { email: ops@example.com }
 backup: { schedule: "0 3 * * *", time_zone: Europe/Berlin }`,
-    byPrograms: ['restore', 'log_forwarding'],
+    byPrograms: ['restore', 'log_forwarding', 'maintenance_window'],
   },
   node: {
     summary: 'a machine, with its roles and labels',

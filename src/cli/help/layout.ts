@@ -15,7 +15,7 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
     'With `stack deploy --from`': 'webhook previews pause resume approve disconnect',
   },
   cluster: {
-    Operate: 'dashboard upgrade rebalance control-plane alert log-forwarding',
+    Operate: 'dashboard upgrade maintenance rebalance control-plane alert log-forwarding',
     'Images and host access': 'registry image grant',
     'Back up and restore': 'backup recovery-key check-recovery-key reconnect confirm-restore',
     'Keys and certificates': 'seal unseal cert',

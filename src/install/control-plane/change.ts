@@ -8,7 +8,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { etcdPaths } from '#model/install/installation.ts';
 import { readSinglePoints } from '#ops/explain/doctor/single-points.ts';
 import { readRecords } from '#ops/store/read.ts';
-import { hostsOfController } from '#ops/nodes/controller-hosts.ts';
+import { hostsOfController } from '#model/nodes/controller-hosts.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import type { SinglePoint } from '#plan/explain/doctor/single-points.ts';
 import {

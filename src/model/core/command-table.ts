@@ -235,6 +235,8 @@ export const operationCommands = {
   listEvents: ['events'],
   listProblems: ['problems'],
   logForwardingStatus: ['cluster log-forwarding status'],
+  setMaintenanceWindow: ['cluster maintenance set', { schedule: arg, timeZone: option('--time-zone'), duration: cliOnly(option('--duration')) }],
+  unsetMaintenanceWindow: ['cluster maintenance unset'],
   readLogs: ['logs', { subjects: args, previous: toggle('--previous') }],
   testAlertChannel: ['cluster alert test', { name: arg }],
 } as const satisfies Record<string, Spelling>;
@@ -296,7 +298,7 @@ const localCommands = {
   portForward: ['network port-forward', { service: arg, ports: optionalArgs }],
   reboot: ['node reboot', { nodes: optionalArgs, all: toggle('--all'), ifRequired: toggle('--if-required') }],
   replaceNode: ['node replace', { node: arg, host: optionalArg }],
-  updateOs: ['node update-os'],
+  updateOs: ['node update-os', { nodes: optionalArgs, all: toggle('--all') }],
 
   // The cluster and its machines
   addControlPlane: ['cluster control-plane add', { machines: args }],

@@ -2848,6 +2848,44 @@ export interface ClusterMeta {
     since: Timestamp;
   };
   /**
+   * When the machines install their updates by themselves. `cluster maintenance set` sets it.
+   */
+  maintenance_window?: {
+    /**
+     * When a window opens: five cron fields, or a name such as @weekly.
+     */
+    cron: string;
+    /**
+     * IANA name of the time zone of the fields.
+     */
+    time_zone: string;
+    /**
+     * For how long after the opening a machine may begin its update, in seconds.
+     */
+    duration_s: number;
+    /**
+     * When it was set. Only later openings count.
+     */
+    since: Timestamp;
+  };
+  /**
+   * The last maintenance window that has opened. The controller writes it.
+   */
+  last_maintenance?: {
+    /**
+     * When it opened.
+     */
+    opened_at: Timestamp;
+    /**
+     * No opening until this time starts an update any more.
+     */
+    settled_until: Timestamp;
+    /**
+     * Why its updates have not started; absent if they have.
+     */
+    problem?: string;
+  };
+  /**
    * How fast the cluster reacts to a lost or unfit node, and how long it keeps events.
    */
   timings?: {
@@ -5653,6 +5691,10 @@ export interface Node {
      */
     update?: Timestamp;
     /**
+     * Set for the update of a maintenance window, which installs no release of another format. With `no_restart`, it installs no release at all, and does not reboot: that would leave the cluster sealed.
+     */
+    unattended?: 'may_restart' | 'no_restart';
+    /**
      * For each service that ran on the node: its ready instances in the cluster. The next machine waits for as many.
      */
     ready?: {
@@ -6138,6 +6180,19 @@ export interface RollingReboot {
    * The run stops at a machine that needs longer.
    */
   timeout_s: number;
+  /**
+   * Set if a maintenance window has started the run.
+   */
+  window?: {
+    /**
+     * No machine begins after this time.
+     */
+    ends_at: Timestamp;
+    /**
+     * Number of the steps that may begin. The controller admits each when it is next, unless the cluster has a critical problem.
+     */
+    admitted: number;
+  };
   /**
    * An operator has cancelled the run, or acknowledged its failure.
    */

@@ -46,6 +46,34 @@ export const rebootReasons = {
     ({ node, problem }) => `the rolling OS update has stopped at ${node}: ${problem}`,
     advise`fix the cause, and run node update-os again. To acknowledge it instead: ${commandFor('cancelActivity', { kind: 'os-update' })}`,
   ),
+  maintenance_not_started: row(
+    { opened_at: 'text', problem: 'text' },
+    ({ opened_at: at, problem }) => `the maintenance window of ${at} has not started its updates: ${problem}`,
+    advise`fix the cause; the updates then start in this window, or in the next. To update now: ${commandFor('updateOs', { all: true })}`,
+  ),
+  maintenance_stopped: row(
+    { node: 'text', problem: 'text' },
+    ({ node, problem }) => `the updates of the maintenance window have stopped at ${node}: ${problem}`,
+    advise`fix the cause; the next window tries again. To acknowledge it: ${commandFor('cancelActivity', { kind: 'os-update' })}`,
+  ),
+  release_needs_format: row(
+    { version: 'text' },
+    ({ version }) => `the maintenance window has skipped PhotonCloud ${version}, which has a new or unknown format`,
+    advise`export the store, install that release with ${commandFor('updateOs', { all: true })}, and finish the upgrade. To stay with this release, run on the machine: apt-mark hold photoncloud`,
+  ),
+  release_would_seal: row(
+    { version: 'text' },
+    ({ version }) =>
+      `the maintenance window has skipped PhotonCloud ${version}: its start would leave the cluster sealed`,
+    ({ node }) =>
+      advise`install it when you can unseal the cluster afterwards: ${commandFor('updateOs', { nodes: [node] })}`,
+  ),
+  reboot_would_seal: row(
+    {},
+    () => 'its updates need a reboot, which the maintenance window has skipped: it would leave the cluster sealed',
+    ({ node }) =>
+      advise`reboot it when you can unseal the cluster afterwards: ${commandFor('reboot', { nodes: [node] })}`,
+  ),
   reboot_routes: row(
     {},
     () => 'it does not serve its routes yet after its reboot',

@@ -19,7 +19,7 @@ import { readVolumes } from '#ops/volumes/read.ts';
 import { type Found, listKind, readEntries, readExisting, readOne, readRecords } from '#ops/store/read.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { refuseNodeInUse, refuseStoreMember } from '#ops/write/node-in-use.ts';
-import { hostsOfController } from './controller-hosts.ts';
+import { hostsOfController } from '#model/nodes/controller-hosts.ts';
 import { type DrainStarted, startDrain } from './intent.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';

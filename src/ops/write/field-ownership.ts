@@ -44,6 +44,8 @@ const owners: {
     backup: 'kept',
     checked_recovery_key: 'kept',
     log_forwarding: 'kept',
+    maintenance_window: 'kept',
+    last_maintenance: 'controller',
     timings: 'kept',
   },
   node: {

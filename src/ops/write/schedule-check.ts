@@ -1,11 +1,11 @@
 // Checks schedules with the controller's own rules: a JSON schema can't check calendar expressions.
 import { scheduleProblem } from '#platform/time/cron.ts';
 import { scheduleOf } from '#model/jobs/defaults.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { ClusterMeta, Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type Problem, show } from '#model/core/problem.ts';
 
-/** Returns the problems of the schedules of a job, of backups or of updates. */
+/** Returns the problems of the schedules of a job, of backups, of updates or of the maintenance window. */
 export function scheduleProblems(record: AnyRecord): Problem[] {
   const { schedule: cron = '@daily', time_zone = 'UTC', verify } = (record as Service).backup ?? {};
   const { follow } = (record as Service).update ?? {};
@@ -17,6 +17,11 @@ export function scheduleProblems(record: AnyRecord): Problem[] {
       time_zone: 'update.follow.time_zone',
     },
     { schedule: scheduleOf(record as Service), cron: 'schedule.cron', time_zone: 'schedule.time_zone' },
+    {
+      schedule: (record as ClusterMeta).maintenance_window,
+      cron: 'maintenance_window.cron',
+      time_zone: 'maintenance_window.time_zone',
+    },
     { schedule: { cron, time_zone }, cron: 'backup.schedule', time_zone: 'backup.time_zone' },
     {
       schedule: verify === undefined ? undefined : { cron: verify, time_zone: 'UTC' },

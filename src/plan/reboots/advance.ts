@@ -1,18 +1,21 @@
 // Carries out the steps of a rolling reboot, one machine after another. Pure.
 // Guarantees: all progress is in the records, and a node changes in one transaction with the run. After a step has
-// failed or timed out, no further machine reboots.
+// failed or timed out, no further machine reboots. The run of a maintenance window leaves no node drained.
 import { intentOf } from '#model/nodes/defaults.ts';
 import { age } from '#model/core/duration.ts';
 import type { Node, RollingReboot } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { pastMs, timestamp } from '#model/core/time.ts';
+import { parseTimestamp, pastMs, timestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { withIntent } from '#plan/nodes/intent.ts';
 import type { RebootStep } from './impact.ts';
 import { cancelled, nextOfReboot, type RebootProgress, rebootOf } from './node-step.ts';
 import { isRebooting, returned, withoutReboot } from './record.ts';
+import { restartSeals } from './sealing.ts';
+import { awaitsAdmission } from './window.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 const maxTextLength = 1024;
@@ -29,15 +32,16 @@ export function advanceRollingReboot(context: PlanContext): void {
   if (!entry || !step) return;
   const { key, record: run } = entry;
   const deadlineMs = (timeoutStartMs(context, run.since) ?? 0) + 1000 * run.timeout_s;
+  const retryAt = awaitsAdmission(run) ? Math.min(deadlineMs, windowEndMs(run)) : deadlineMs;
   if (run.outcome === undefined)
-    context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
+    context.blocked.push({ key, ...explainTurn(run), ...(retryAt > nowMs && { retryAt }) });
   const nodeEntry = tables.nodes.get(step.node_id);
   if (context.actions.some((action) => action.key === nodeEntry?.key)) return;
   if (run.outcome !== undefined) {
     // A stopped run leaves its reboot in the node's record, where a returning agent would carry it out. So a
-    // cancellation removes it.
+    // cancellation removes it. No operator is there to cancel the run of a window.
     if (
-      run.cancelled &&
+      (run.cancelled || run.window) &&
       nodeEntry &&
       rebootOf(nodeEntry.record, step) &&
       (isRebooting(nodeEntry.record) || nodeEntry.record.reboot?.phase === 'checking')
@@ -53,7 +57,11 @@ export function advanceRollingReboot(context: PlanContext): void {
   // The operator's command has ended at the timeout, and has said that no further machine reboots.
   const isLast = run.done + 1 === run.steps.length;
   const isTimedOut = nowMs >= deadlineMs && (progress.state === 'waiting' || (progress.state === 'done' && !isLast));
-  const nextNode = nodeEntry && (isTimedOut ? nodeEntry.record : nodeAfter(nodeEntry.record, step, progress, now));
+  let nextNode = nodeEntry?.record;
+  if (nextNode && !isTimedOut) {
+    nextNode = nodeAfter(nextNode, step, progress, now);
+    if (progress.act) nextNode = withLimits(nextNode, run, tables);
+  }
   const nextRun = runAfter(run, isTimedOut ? { ...progress, state: 'timed_out' } : progress, now);
   if (nextRun.done === run.done && nextNode && rebootOf(nextNode, step)) nextRun.begun = true;
   const nodeWrites =
@@ -77,11 +85,34 @@ function progressOf(
 ): RebootProgress {
   const { memory, tables } = context.snapshot;
   if (run.cancelled) return cancelled;
+  if (awaitsAdmission(run)) return beforeAdmission(context.snapshot, run);
   const progress = nextOfReboot(tables, step, run.begun ?? false);
-  if (!node || !progress.act || !('order' in progress.act) || step.stops_store) return progress;
+  if (!node || !progress.act || !('order' in progress.act)) return progress;
+  // Another controller has stopped since the update began.
+  if (run.window && progress.act.order === 'ordered' && restartSeals(tables, node))
+    return { state: 'failed', text: 'not rebooted: that would leave the cluster sealed' };
+  if (step.stops_store) return progress;
   context.quorumWithout = node;
   if (memory.quorumWithout === step.node_id) return progress;
   return { state: 'waiting', text: 'drained; checking that the store has a quorum without it' };
+}
+
+const windowEndMs = ({ window }: RollingReboot): number => parseTimestamp(window?.ends_at ?? '') ?? 0;
+
+/** Returns the progress of a machine that a maintenance window has not admitted yet. */
+function beforeAdmission({ nowMs, tables }: ClusterSnapshot, run: RollingReboot): RebootProgress {
+  if (tables.meta && !tables.meta.record.maintenance_window)
+    return { state: 'cancelled', text: 'the maintenance window was removed' };
+  if (nowMs >= windowEndMs(run)) return { state: 'failed', text: 'the window ended before this machine could begin' };
+  return { state: 'waiting', text: 'it begins when the cluster has no critical problem' };
+}
+
+/** Returns a node whose order says what its update must leave out. An operator's run leaves out nothing. */
+function withLimits(node: Node, run: RollingReboot, tables: ClusterTables): Node {
+  if (!node.reboot) return node;
+  const { unattended: _previous, ...reboot } = node.reboot;
+  if (!run.window) return { ...node, reboot };
+  return { ...node, reboot: { ...reboot, unattended: restartSeals(tables, node) ? 'no_restart' : 'may_restart' } };
 }
 
 /** Returns the record of a node after the action that a step of its reboot asks for. */
@@ -155,12 +186,16 @@ export function explainTurn({ done, message = 'waiting for a controller', steps 
 
 const failureShownMs = 86_400_000;
 
-/** Returns why a run has stopped within the last day, unless an operator has cancelled it. */
+/**
+ * Returns why a run has stopped, unless an operator has cancelled it. An operator's own run counts for a day, and that
+ * of a maintenance window until the next run.
+ */
 export function rebootFailure(run: RollingReboot, nowMs: number): Explained | undefined {
   const { done, message = '', outcome, since, steps } = run;
   if ((outcome !== 'failed' && outcome !== 'timed_out') || run.cancelled) return undefined;
-  if (nowMs - pastMs(since, nowMs) >= failureShownMs) return undefined;
+  if (!run.window && nowMs - pastMs(since, nowMs) >= failureShownMs) return undefined;
   const problem = outcome === 'failed' ? message : `timed out after ${age(1000 * run.timeout_s)}: ${message}`;
   const { node_id: node = '', update } = steps[done] ?? {};
+  if (run.window) return explain('maintenance_stopped', { node, problem });
   return explain(update === undefined ? 'reboot_stopped' : 'os_update_stopped', { node, problem });
 }

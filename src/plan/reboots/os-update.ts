@@ -4,7 +4,9 @@
 // exits without a result has failed.
 import { age } from '#model/core/duration.ts';
 import type { Node, OsUpdate } from '#model/core/generated.ts';
-import { faultAfterReboot, forbidsReboot, isRebooting } from './record.ts';
+import { faultAfterReboot, forbidsReboot, isRebooting, type Reboot } from './record.ts';
+
+export type Unattended = NonNullable<Reboot['unattended']>;
 
 /** What an agent saves of its last update. The next release reads it, as an update may replace the agent. */
 export interface SavedUpdate extends Pick<OsUpdate, 'message' | 'waits_for'> {
@@ -14,10 +16,16 @@ export interface SavedUpdate extends Pick<OsUpdate, 'message' | 'waits_for'> {
   boot_id: string;
   /** The slot that ran while the updater wrote the other one. */
   from_slot?: string;
+  /** As the order of the last step had it. */
+  unattended?: Unattended | undefined;
+  /** The release of PhotonCloud that an unattended update has not installed. */
+  skipped_release?: { version: string; cause: 'format' | 'older' | 'sealed' } | undefined;
+  /** The machine needs a reboot, which would leave the cluster sealed. */
+  skipped_reboot?: boolean;
 }
 
 /** How a step of an updater has ended. `installed`: nothing is left to do, even if there was nothing to install. */
-export type StepResult = Pick<SavedUpdate, 'from_slot'> & {
+export type StepResult = Pick<SavedUpdate, 'from_slot' | 'skipped_reboot' | 'skipped_release'> & {
   state: 'available' | 'needs_reboot' | 'installed';
   message: string;
 };
@@ -62,13 +70,13 @@ export function orderedStep(
   node: Node | undefined,
   bootId: string,
 ): SavedUpdate | undefined {
-  const { boot_id: orderedBoot, phase, update } = node?.reboot ?? {};
+  const { boot_id: orderedBoot, phase, unattended, update } = node?.reboot ?? {};
   if (!node || update === undefined) return undefined;
   const sameUpdate = saved?.update === update ? saved : undefined;
-  if (phase === 'checking' && !sameUpdate) return { update, state: 'checking', boot_id: bootId };
+  if (phase === 'checking' && !sameUpdate) return { update, state: 'checking', boot_id: bootId, unattended };
   const isDue =
     phase === 'updating' && isRebooting(node) && orderedBoot === bootId && sameUpdate?.state === 'available';
-  return isDue ? { ...sameUpdate, state: 'installing' } : undefined;
+  return isDue ? { ...sameUpdate, state: 'installing', unattended } : undefined;
 }
 
 /** Checks whether an update still changes without a further order. */

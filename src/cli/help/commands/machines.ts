@@ -128,6 +128,24 @@ export const machineTexts: CommandTexts = {
     },
     guides: ['os-updates'],
   },
+  'cluster maintenance': {
+    summary: 'update the machines automatically, in a maintenance window',
+    guides: ['os-updates'],
+  },
+  'cluster maintenance set': {
+    summary: 'set when the machines install their updates',
+    text: 'In each window, the machines whose node-agent.toml names the updater apt install the updates of their operating system and of PhotonCloud, one after another. A machine reboots if its updates need that, and apps that cannot move are down meanwhile.',
+    args: { schedule: 'when a window opens: five cron fields, or a name such as @weekly' },
+    examples: { 'Update each Sunday from 04:00': 'cluster maintenance set "0 4 * * 0" --time-zone Europe/Berlin' },
+  },
+  'cluster maintenance show': {
+    summary: 'show the window, and the result of the last one',
+    examples: { 'Check the last updates': 'cluster maintenance show' },
+  },
+  'cluster maintenance unset': {
+    summary: 'stop updating the machines automatically',
+    examples: { 'Remove the window': 'cluster maintenance unset' },
+  },
   'node resume': {
     summary: 'let a suspended node write to the store again',
     examples: { 'Resume a node that you have checked': 'node resume node-2' },

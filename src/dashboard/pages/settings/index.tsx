@@ -7,6 +7,7 @@ import { BackupTargets } from './backups.tsx';
 import { Domains } from './domains.tsx';
 import { Defaults } from './defaults.tsx';
 import { LogForwarding } from './logs.tsx';
+import { Maintenance } from './maintenance.tsx';
 import { Registries } from './registries.tsx';
 
 const tabs: readonly { id: string; label: string; content: ComponentType }[] = [
@@ -16,6 +17,7 @@ const tabs: readonly { id: string; label: string; content: ComponentType }[] = [
   { id: 'registries', label: 'Registries', content: Registries },
   { id: 'alerts', label: 'Alerts', content: Alerts },
   { id: 'logs', label: 'Logs', content: LogForwarding },
+  { id: 'maintenance', label: 'Maintenance', content: Maintenance },
 ];
 
 export function Settings() {

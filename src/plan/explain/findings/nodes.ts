@@ -9,6 +9,7 @@ import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { isRouteReport } from '#plan/core/route-reports.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 import { isRebooting } from '#plan/reboots/record.ts';
+import { windowFailure } from '#plan/reboots/window.ts';
 import { earliest, type IndexedFacts, recordsOf } from './facts.ts';
 import { type ClusterFinding, findingOf, quiet } from './finding.ts';
 import { repeatsRecord } from './records.ts';
@@ -21,7 +22,7 @@ export function nodeFindings(facts: IndexedFacts): ClusterFinding[] {
     const view = facts.nodes.get(node.node_id);
     return [...absenceFindings(facts, node, view), ...reportedFindings(facts, node), ...intentFindings(node, view)];
   });
-  return [...perNode, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
+  return [...perNode, ...massLossFindings(facts), ...rollingRebootFindings(facts), ...windowFindings(facts)];
 }
 
 /**
@@ -119,6 +120,11 @@ function massLossFindings({ nodes, tables }: IndexedFacts): ClusterFinding[] {
   const exampleNode = nodes.known.find(({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0);
   const since = earliest(massLossConditions.map((condition) => condition.since));
   return [findingOf('cluster', reason, { since, about: exampleNode ? { node: exampleNode.id } : {} })];
+}
+
+function windowFindings({ tables }: IndexedFacts): ClusterFinding[] {
+  const failure = windowFailure(tables);
+  return failure ? [findingOf('cluster', failure, { since: tables.meta?.record.last_maintenance?.opened_at })] : [];
 }
 
 /** Finds the failure of the last rolling reboot. It also affects the nodes that still wait. */

@@ -15,7 +15,7 @@ COVERAGE := --experimental-test-coverage --test-coverage-include='src/**/*.ts' -
 # Validators of records and configuration files are generated from the schemas, not committed.
 validators := node_modules/.validators
 
-.PHONY: help setup setup-real setup-all build package docs docs-serve types check generate format clean
+.PHONY: help setup setup-real setup-all build deb package release docs docs-serve types check generate format clean
 .PHONY: test test-files test-integration test-smoke test-apps test-real test-all test-failed test-status test-vm coverage
 .PHONY: soak soak-properties soak-sim soak-mesh soak-chainfire soak-availability demo demo-cluster bench bench-mesh
 
@@ -41,9 +41,21 @@ $(validators): node_modules/.setup schemas/generators/validators.ts src/model/co
 build: $(validators) ## Build the single-file executables in dist/, if a source has changed
 	node build.ts
 
+deb: build ## Build only the .deb for this machine, in dist/
+	node src/package/main.ts --deb
+
 package: build ## Build a .deb, an .rpm and a tarball for amd64 and arm64, and the npm package of the CLI, in dist/. Needs dpkg-deb and rpmbuild
 	@e2e/setup.sh package
 	node src/package/main.ts
+
+release: node_modules/.setup ## Build the packages, their SBOMs and the site of the version TAG=vX.Y.Z in dist/release, for src/package/sign-release.sh
+	@tag=v$$(node -p "require('./package.json').version"); [[ $$TAG == "$$tag" ]] || { echo "TAG must be $$tag, the version of package.json" >&2; exit 2; }
+	@e2e/setup.sh package
+	@$(MAKE) --no-print-directory build docs
+	rm -rf dist/release
+	node src/package/main.ts dist/release
+	node src/package/sbom.ts dist/release
+	cp -r dist/docs dist/release/site
 
 # The generator has a package.json of its own, so that only these targets install it.
 docs/.site/node_modules/.setup: docs/.site/package-lock.json node_modules/.setup
@@ -105,6 +117,7 @@ setup-all: setup-real ## Also build the other systems of booted machines, and wh
 	@node e2e/machines/systems.ts all
 	@e2e/machines/apt.sh >/dev/null
 	@e2e/machines/backports.sh >/dev/null
+	@e2e/machines/npm-cache.sh >/dev/null
 	@e2e/victoria-logs.sh >/dev/null
 
 test-all: setup-all ## Run the checks and all tiers except test-vm and soak, for hours, as root. Needs micromamba

@@ -13,6 +13,7 @@ import { build, type Metafile, type Plugin } from 'esbuild';
 import { bundleDashboard } from '#controller/dashboard/bundle.ts';
 import { embed } from '#model/core/embed.ts';
 import {
+  bundledListName,
   ctlStarterName,
   minNodeVersion,
   nativeName,
@@ -67,14 +68,20 @@ export async function buildPrograms(
   plugins: readonly Plugin[] = [],
 ): Promise<void> {
   await mkdir(outDir, { recursive: true });
-  const dashboard: Metafile[] = [];
-  const all = [...plugins, embeddedDashboard((metafile) => dashboard.push(metafile))];
-  const metafiles = await Promise.all(names.map((name) => buildProgram(name, programs[name], join(outDir, name), all)));
+  const metafiles: Metafile[] = [];
+  const onBuilt = (metafile: Metafile): void => void metafiles.push(metafile);
+  const all = [...plugins, embeddedDashboard(onBuilt), embeddedThreads(onBuilt)];
+  // One at a time: together they need more memory than a small server has.
+  for (const name of names) onBuilt(await buildProgram(name, programs[name], join(outDir, name), all));
   if (names.includes('photoncloud-ctl'))
     await buildProgram('photoncloud-ctl', 'src/package/ctl-starter.ts', join(outDir, ctlStarterName), []);
   if (names.includes('photoncloud-chainfire'))
     await replaceFile(join(outDir, nativeName), await readFile(nativeLmdb()), 0o755);
-  await replaceFile(join(outDir, 'THIRD-PARTY-LICENSES.txt'), await licenses([...metafiles, ...dashboard]), 0o644);
+
+  const packages = await readBundledPackages(metafiles);
+  await replaceFile(join(outDir, 'THIRD-PARTY-LICENSES.txt'), await licenses(packages), 0o644);
+  const list = packages.map(({ name, version }) => [name, version]);
+  await replaceFile(join(outDir, bundledListName), JSON.stringify(list), 0o644);
 }
 
 async function buildProgram(
@@ -112,7 +119,6 @@ async function buildProgram(
       smallResponders,
       lmdbBeside,
       ownWorker,
-      embeddedThreads,
       embeddedScripts,
     ],
     logLevel: 'warning',
@@ -180,11 +186,12 @@ const ownWorker: Plugin = {
 };
 
 /** Each thread gets a small bundle of its own: the code of a whole daemon would take twice the memory. */
-const embeddedThreads: Plugin = {
+const embeddedThreads = (onBuilt: (metafile: Metafile) => void): Plugin => ({
   name: 'embedded-threads',
   setup(outer) {
     outer.onLoad({ filter: /\/(lease|password)-thread\/program\.ts$/ }, async ({ path }) => {
-      const { outputFiles } = await build({
+      const { outputFiles, metafile } = await build({
+        metafile: true,
         absWorkingDir: root,
         entryPoints: [join(dirname(path), 'main.ts')],
         bundle: true,
@@ -197,6 +204,7 @@ const embeddedThreads: Plugin = {
         plugins: [lazyBuiltins, embeddedProto, withoutReflection],
         logLevel: 'warning',
       });
+      onBuilt(metafile);
       const code = JSON.stringify(outputFiles[0]?.text);
       return {
         contents: `import{Worker}from'node:worker_threads';
@@ -204,7 +212,7 @@ const embeddedThreads: Plugin = {
       };
     });
   },
-};
+});
 
 /** Replaces each call of `embed` by the text of its program. Other plugins must come first. */
 export const embeddedScripts: Plugin = {
@@ -412,8 +420,15 @@ const nativeLicenses = {
   LZ4: 'lz4/lib/LICENSE',
 };
 
-/** The licence texts of all bundled packages, which their licences require. */
-async function licenses(metafiles: Metafile[]): Promise<string> {
+interface BundledPackage {
+  dir: string;
+  name: string;
+  version: string;
+  license?: string;
+}
+
+/** Returns the packages whose code is in the bundles, each version once. */
+async function readBundledPackages(metafiles: Metafile[]): Promise<BundledPackage[]> {
   // The check of compose files is generated from the schema in this package.
   const inside = new Set(['node_modules/dclint']);
   for (const metafile of metafiles) {
@@ -424,7 +439,19 @@ async function licenses(metafiles: Metafile[]): Promise<string> {
       }
     }
   }
-  const texts = await Promise.all([...inside].sort().map((path) => licenseOf(join(root, path))));
+
+  const packages = new Map<string, BundledPackage>();
+  for (const path of [...inside].sort()) {
+    const dir = join(root, path);
+    const manifest = JSON.parse(await readFile(join(dir, 'package.json'), 'utf8')) as Omit<BundledPackage, 'dir'>;
+    packages.set(`${manifest.name}@${manifest.version}`, { ...manifest, dir });
+  }
+  return [...packages.values()];
+}
+
+/** The licence texts of all bundled packages, which their licences require. */
+async function licenses(packages: readonly BundledPackage[]): Promise<string> {
+  const texts = await Promise.all(packages.map(licenseOf));
   const native = await Promise.all(
     Object.entries(nativeLicenses).map(
       async ([name, path]) =>
@@ -434,21 +461,23 @@ async function licenses(metafiles: Metafile[]): Promise<string> {
   return [...texts, ...native].join(`\n${'-'.repeat(80)}\n\n`);
 }
 
-async function licenseOf(packageDir: string): Promise<string> {
-  const { name, version, license } = JSON.parse(await readFile(join(packageDir, 'package.json'), 'utf8')) as Record<
-    string,
-    unknown
-  >;
-  const file = (await readdir(packageDir)).find((entry) => /^licen[cs]e(\.(md|txt))?$/i.test(entry));
-  const text = file ? await readFile(join(packageDir, file), 'utf8') : `Licence: ${String(license)}\n`;
-  return `${String(name)} ${String(version)}\n\n${text}`;
+async function licenseOf({ dir, name, version, license }: BundledPackage): Promise<string> {
+  const file = (await readdir(dir)).find((entry) => /^licen[cs]e(\.(md|txt))?$/i.test(entry));
+  const text = file ? await readFile(join(dir, file), 'utf8') : `Licence: ${String(license)}\n`;
+  return `${name} ${version}\n\n${text}`;
 }
 
 // ---------------------------------------------------------------- make build
 
 const dist = join(root, 'dist');
 const scripts = [...Object.keys(programs), ctlStarterName];
-const outputs = [...scripts, ...scripts.map((name) => `${name}.map`), nativeName, 'THIRD-PARTY-LICENSES.txt'];
+const outputs = [
+  ...scripts,
+  ...scripts.map((name) => `${name}.map`),
+  nativeName,
+  'THIRD-PARTY-LICENSES.txt',
+  bundledListName,
+];
 
 /** Returns a digest of the names and contents of the matching files, except tests. */
 function digestOf(patterns: readonly string[]): string {
@@ -466,7 +495,7 @@ function digestOf(patterns: readonly string[]): string {
  */
 async function removeOldFiles(): Promise<void> {
   for (const entry of await readdir(dist).catch(() => [])) {
-    const stays = outputs.includes(entry) || entry === 'docs' || packageName.test(entry) || entry.endsWith('.new');
+    const stays = [...outputs, 'docs', 'release'].includes(entry) || packageName.test(entry) || entry.endsWith('.new');
     if (!stays) await rm(join(dist, entry), { recursive: true, force: true });
   }
 }

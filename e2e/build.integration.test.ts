@@ -175,7 +175,7 @@ describe('built programs', () => {
     const scripts = [ctlStarterName, ...Object.keys(programs)].flatMap((name) => [name, `${name}.map`]);
     assert.deepEqual(
       (await readdir(dist)).sort(),
-      ['THIRD-PARTY-LICENSES.txt', 'photoncloud-chainfire.node', ...scripts].sort(),
+      ['THIRD-PARTY-LICENSES.txt', 'bundled-packages.json', 'photoncloud-chainfire.node', ...scripts].sort(),
     );
     for (const name of Object.keys(programs))
       assert.doesNotMatch(

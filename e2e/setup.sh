@@ -8,6 +8,7 @@
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
 # `vm` installs only what `make test-vm` adds: qemu, and the tools for its disks and for bundles of RAUC.
 # `package` installs only the tools of `make package`.
+# `sign` installs only the tools of src/package/sign-release.sh.
 # `check` installs only shellcheck, for `make check`.
 # `list` only prints the commands.
 # As root on Debian it installs missing packages; elsewhere it lists them and fails.
@@ -32,6 +33,7 @@ if [[ ${1:-} == all ]]; then
   package_of+=([s6-svscan]=s6 [php]=php-cli [nginx]=nginx [rclone]=rclone)
   package_of+=([mariadb-dump]=mariadb-client [rsync]=rsync [restic]=restic [getfattr]=attr [setfacl]=acl [sqlite3]=sqlite3)
   package_of+=([rpmbuild]=rpm [qemu-aarch64-static]=qemu-user-static [man]=man-db [dpkg-scanpackages]=dpkg-dev)
+  package_of+=([apt-ftparchive]=apt-utils [gpg]=gpg [gpg-agent]=gpg-agent [gpgv]=gpgv)
   file_of+=([libstdc++6-arm64-cross]=/usr/aarch64-linux-gnu/lib/libstdc++.so.6)
   file_of+=([libatomic1-arm64-cross]=/usr/aarch64-linux-gnu/lib/libatomic.so.1)
   file_of+=([wordpress]=/usr/share/wordpress/index.php [php-mysql]=/usr/share/php8.2-mysql/mysql/mysqli.ini)
@@ -42,6 +44,10 @@ if [[ ${1:-} == bench-mesh ]]; then
 fi
 if [[ ${1:-} == package ]]; then
   package_of=([dpkg-deb]=dpkg [rpmbuild]=rpm)
+  file_of=()
+fi
+if [[ ${1:-} == sign ]]; then
+  package_of=([apt-ftparchive]=apt-utils [gpg]=gpg [gpg-agent]=gpg-agent)
   file_of=()
 fi
 if [[ ${1:-} == check ]]; then

@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { parse } from 'yaml';
 import { condaProgram } from '#testing/real-parts.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -21,4 +22,20 @@ test('a workflow runs each tier of the Makefile', () => {
 
   assert.ok(targets.includes('test-real'), targets.join());
   assert.deepEqual([...new Set(targets).difference(words)], []);
+});
+
+// src/package/package.heavy.real.test.ts runs `make release` and sign-release.sh.
+test('the release workflow runs only tested commands before its upload, and only the signing step gets the key', () => {
+  const text = readFileSync(join(root, '.github/workflows/release.yml'), 'utf8');
+  const { jobs } = parse(text) as { jobs: Record<string, { steps?: { run?: string }[] }> };
+  const commandsOf = (job: string): string[] => jobs[job]?.steps?.flatMap(({ run }) => run ?? []) ?? [];
+
+  assert.deepEqual(Object.keys(jobs), ['ci', 'nightly', 'build', 'sign']);
+  assert.deepEqual(commandsOf('build'), ['sudo e2e/setup.sh package', 'make release']);
+  assert.match(
+    commandsOf('sign').join('\n'),
+    /^sudo e2e\/setup\.sh sign\nsrc\/package\/sign-release\.sh .*\ngh release create .*$/,
+  );
+  assert.match(text, /sign-release\.sh .*\n +env:\n.*\n +SIGNING_KEY: \$\{\{ secrets\./);
+  assert.equal(text.match(/secrets/g)?.length, 1);
 });

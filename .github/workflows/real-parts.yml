@@ -36,10 +36,10 @@ jobs:
           chmod 1777 /tmp
           apt-get update
           apt-get install -y --no-install-recommends ca-certificates git make procps bsdextrautils
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 26
       - if: inputs.needs-micromamba
@@ -51,7 +51,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: ${{ inputs.command }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-${{ inputs.name }}
           path: |

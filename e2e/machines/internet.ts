@@ -136,14 +136,14 @@ async function startProxy(
 
 /**
  * Removes Docker, Caddy and the other programs that PhotonCloud uses. The machine's only apt source then has their
- * packages.
+ * packages, and any others that are in /srv/mirror.
  */
 export async function emptyServer(server: Machine): Promise<void> {
   await server.must(`systemctl stop docker.socket docker containerd; rm /etc/docker/daemon.json; systemctl unmask caddy
     names=$(dpkg-query --show --showformat '\${db:Status-Abbrev}\${Package}\\n' | sed -n 's/^ii //p' |
       grep -xE 'docker(.io|-cli|-buildx)|caddy|nftables|restic|rclone|sqlite3|rsync|keepalived|podman')
     dpkg --purge $names
-    mkdir /srv/mirror; cd /srv/mirror
+    mkdir -p /srv/mirror; cd /srv/mirror
     for name in $names; do mv /var/cache/apt/archives/"$name"_*.deb .; done
     for file in *.deb; do
       dpkg-deb --field "$file"

@@ -1,13 +1,14 @@
 // Packages of the built programs for booted machines. They are not compressed, which saves seconds on each machine.
+import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { createReadStream, existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
+import { createReadStream, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { programDir } from '#testing/programs.ts';
 import { formatField } from '#model/install/installation.ts';
 import { formatVersion } from '#model/store/format.ts';
 import { packDeb } from '#package/formats.ts';
-import { buildRelease } from '#package/release.ts';
+import { buildRelease, ownArchitecture } from '#package/release.ts';
 import { version as ownVersion } from '#platform/version.ts';
 import { addBusyboxImage } from './images.ts';
 import type { Machine } from './machine.ts';
@@ -24,7 +25,7 @@ async function buildDeb(programs: string, outDir: string): Promise<string> {
   const release = await buildRelease(programs, dir, {
     version: ownVersion,
     format: formatVersion,
-    arch: process.arch === 'arm64' ? 'arm64' : 'amd64',
+    arch: ownArchitecture,
   });
   const file = await packDeb(release, outDir, 'none');
   await rm(dir, { recursive: true });
@@ -72,12 +73,24 @@ export async function installPrograms(machine: Machine): Promise<void> {
   await addBusyboxImage(machine);
 }
 
-/** Installs packages of Debian that machines lack by default. The first call on this machine downloads them. */
-export async function addPackages(machine: Shell, names: readonly string[], system = chosenSystem()): Promise<void> {
+/**
+ * Copies packages of Debian that machines lack by default, and those that they need, to a directory of the machine. The
+ * first call on this machine downloads them.
+ */
+export async function copyPackages(
+  machine: Shell,
+  names: readonly string[],
+  dir: string,
+  system = chosenSystem(),
+): Promise<void> {
   const archives = join(await findLayer(system, names), 'var/cache/apt/archives');
-  await machine.must('mkdir /tmp/packages');
-  for (const name of globSync('*.deb', { cwd: archives }))
-    await copyTo(machine, join(archives, name), `/tmp/packages/${name}`);
+  const { stdout: input } = spawn('sh', ['-c', 'tar --create *.deb'], { cwd: archives });
+  await machine.must(`mkdir -p ${dir}; tar --extract --directory ${dir}`, { input });
+}
+
+/** Installs packages of Debian that machines lack by default. */
+export async function addPackages(machine: Shell, names: readonly string[], system = chosenSystem()): Promise<void> {
+  await copyPackages(machine, names, '/tmp/packages', system);
   await machine.must('DEBIAN_FRONTEND=noninteractive dpkg --install /tmp/packages/*; rm -r /tmp/packages');
 }
 

@@ -90,6 +90,11 @@ export function findBackports(): Promise<string> {
   return pathFrom('backports.sh');
 }
 
+/** Returns the directory of a cache of npm with the packages of this checkout. Downloads them if it is missing. */
+export function findNpmCache(): Promise<string> {
+  return pathFrom('npm-cache.sh');
+}
+
 /** Returns the files of each machine of a system, as `lowerdir` of overlayfs. */
 export async function findLayers(name: SystemName): Promise<string> {
   return `${await findLayer(name, ['git'])}:${await findImage(name)}`;

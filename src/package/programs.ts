@@ -26,6 +26,9 @@ export const nativeName = 'photoncloud-chainfire.node';
 export const ctlStarterName = 'photoncloud-ctl-starter';
 export const ctlCodeName = 'photoncloud-ctl.js';
 
+/** Lists the npm packages whose code is in the programs, each as `[name, version]`. */
+export const bundledListName = 'bundled-packages.json';
+
 /** Matches the files that `make package` writes. */
 export const packageName = /^photoncloud(-ctl)?[-_]\d|^SHA256SUMS$/;
 

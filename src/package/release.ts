@@ -17,6 +17,8 @@ import { manPage } from './man-pages.ts';
 const root = join(import.meta.dirname, '../..');
 const npmArchitectures = { amd64: 'x64', arm64: 'arm64' } as const;
 
+export const ownArchitecture: Architecture = process.arch === 'arm64' ? 'arm64' : 'amd64';
+
 /** With an arena for each thread, glibc would keep 7 to 20 MiB that V8's compilers have freed. */
 const oneArena = 'MALLOC_ARENA_MAX=1';
 /**
@@ -99,8 +101,11 @@ async function units(): Promise<[name: string, text: string][]> {
   return texts.map((text, at) => [names[at] ?? '', /^User=/m.test(text) ? text + hardening : text]);
 }
 
+/** Returns the name of the npm package with the store's native module. */
+export const lmdbPackageName = (arch: Architecture): string => `@lmdb/lmdb-linux-${npmArchitectures[arch]}`;
+
 async function lmdbPackage(arch: Architecture): Promise<string> {
-  return npmPackage(`@lmdb/lmdb-linux-${npmArchitectures[arch]}`, await versionIn(join(root, 'node_modules/lmdb')));
+  return npmPackage(lmdbPackageName(arch), await versionIn(join(root, 'node_modules/lmdb')));
 }
 
 async function versionIn(packageDir: string): Promise<string> {

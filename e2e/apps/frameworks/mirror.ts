@@ -1,4 +1,4 @@
-// Serves the packages of prepare.sh to the package managers of Node.js and Python.
+// Serves downloaded packages to the package managers of Node.js and Python.
 // Guarantees: it fetches nothing. A package that it lacks gets the status 404.
 import { once } from 'node:events';
 import { createReadStream, globSync, readdirSync, readFileSync } from 'node:fs';
@@ -31,17 +31,28 @@ function pageOf(name: string, wheels: readonly string[]): string {
 }
 
 export interface Mirror {
+  npmRegistry: string;
   /** The URL of the index for Python. A project of Poetry or Pipenv must name it. */
   pythonIndex: string;
   /** The environment variables that make the other tools use the mirror. */
   env: string[];
 }
 
+/** Directories with packages. */
+interface Contents {
+  npmCache: string;
+  wheelDir?: string;
+}
+
 /** Serves at `address` until the scratch directory closes. */
-export async function startMirror(scratch: Scratch, prepared: string, address: string): Promise<Mirror> {
-  const files = npmFilesIn(join(prepared, 'npm/_cacache'));
-  const wheels = readdirSync(join(prepared, 'wheels'));
-  for (const name of wheels) files.set(`/wheels/${name}`, join(prepared, 'wheels', name));
+export async function startMirror(
+  scratch: Scratch,
+  { npmCache, wheelDir }: Contents,
+  address: string,
+): Promise<Mirror> {
+  const files = npmFilesIn(join(npmCache, '_cacache'));
+  const wheels = wheelDir === undefined ? [] : readdirSync(wheelDir);
+  for (const name of wheels) files.set(`/wheels/${name}`, `${wheelDir}/${name}`);
 
   const server = createServer((request, response) => {
     const path = decodeURIComponent(request.url ?? '');
@@ -70,5 +81,5 @@ export async function startMirror(scratch: Scratch, prepared: string, address: s
     `PIP_TRUSTED_HOST=${address}`,
     `UV_DEFAULT_INDEX=${pythonIndex}`,
   ];
-  return { pythonIndex, env };
+  return { npmRegistry: origin, pythonIndex, env };
 }

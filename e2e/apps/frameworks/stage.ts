@@ -71,7 +71,8 @@ async function startIn(scratch: Scratch, prepared: string): Promise<FrameworkSta
 
   const { acmeRoot, registry } = await startInternet({ net, scratch, certificate, server, domain: baseDomain });
   // A step of a build has neither the machine's /etc/hosts nor its CAs, so the base images name the mirror.
-  const mirror = await startMirror(scratch, prepared, net.gateway);
+  const contents = { npmCache: join(prepared, 'npm'), wheelDir: join(prepared, 'wheels') };
+  const mirror = await startMirror(scratch, contents, net.gateway);
   await pushImages(registry, images, mirror.env);
 
   const gitea = await startGitea(await net.addHost('gitea', 50));

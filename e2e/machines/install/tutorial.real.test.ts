@@ -7,7 +7,8 @@
 // - The address of the server, white space, and what `varying` matches.
 // - A command that only reads, as `isRepeated` names them, is repeated until it prints what the page shows.
 // Commands get the real address of the server, and the real id of the backup. These are not run as written:
-// `make package`, whose .deb comes from `ownDeb`; `ssh`; and what the reader does in a browser, which curl does here.
+// install-from-source.sh, which has a test of its own, so apt installs `ownDeb` here; `ssh`; and what the reader does in
+// a browser, which curl does here.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -19,10 +20,9 @@ import { pushImages } from '#e2e/apps/images.ts';
 import { createScratch, type Scratch, waitFor } from '#testing/scratch.ts';
 import { s3Keys } from '#testing/servers/s3.ts';
 import { quote } from '#install/ssh/shell.ts';
-import { version } from '#platform/version.ts';
 import { createPublicCertificate, emptyServer, startInternet, trust } from '#e2e/machines/internet.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
-import { copyTo, ownDeb, trustSsh } from '#e2e/machines/packages.ts';
+import { copyTo, ownDeb } from '#e2e/machines/packages.ts';
 import { follow as followOutput, type Running } from '#e2e/machines/shell.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';
 
@@ -63,7 +63,6 @@ before(async () => {
   current = laptop;
   for (const machine of site.machines) await machine.must(`useradd --create-home --shell /bin/bash ${user}`);
   await server.write(`/etc/sudoers.d/${user}`, `${user} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
-  await trustSsh(laptop, [server], { user, as: user });
   scratch = await createScratch('tutorial');
   // In cgroups v1, the count of kills disappears with the cgroup of a container or a backup.
   const dmesg = spawn('dmesg', ['--follow-new']);
@@ -134,9 +133,9 @@ function assertShows(printed: string, shown: string): void {
 
 /** Runs a command of the page. `shown`: its output there, if the page has that. */
 async function follow(command: string, shown: string | undefined): Promise<void> {
-  if (command === 'make package') {
-    await laptop.must('mkdir ~/dist', { user });
-    return copyTo(laptop, await ownDeb(), `/home/${user}/dist/photoncloud_${version}_amd64.deb`);
+  if (command === 'sudo ~/photoncloud/install-from-source.sh') {
+    await copyTo(server, await ownDeb(), '/var/tmp/photoncloud.deb');
+    return void (await type('sudo apt install -y /var/tmp/photoncloud.deb'));
   }
   if (command === `ssh ${user}@${address}`) return void (current = server);
   const attempt = async (): Promise<true> => {

@@ -85,7 +85,7 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
 const driverDescriptions: Record<DriverName, string> = {
   docker: 'Configures how the agent runs containers, with Docker or Podman.',
   process: 'Configures how the agent runs [processes outside of containers](docs/guides/processes.md).',
-  wasi: 'Turns on jobs that are [WebAssembly modules](docs/guides/webassembly.md).',
+  wasi: 'Turns on services and jobs that are [WebAssembly modules](docs/guides/webassembly.md).',
 };
 
 function driverSection(driver: DriverName): object {

@@ -1,6 +1,7 @@
 // Needs root and wasmer. e2e/machines/drivers/wasi.real.test.ts runs jobs on a whole machine, and attacks it.
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import {
   chmodSync,
   copyFileSync,
@@ -13,6 +14,8 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
 import type { Driver } from '#agent/core/driver.ts';
@@ -27,7 +30,7 @@ import type { Engine, UnitSpec } from '#platform/ports.ts';
 import { isAlive } from '#platform/system/procfs.ts';
 import { openWasiDriver } from './driver.ts';
 import { launcherCommand } from './launcher.ts';
-import { digestOf, probe } from './testing/probe.ts';
+import { buildServer, digestOf, probe } from './testing/probe.ts';
 
 let dataDir: string;
 const path = process.env['PATH'];
@@ -136,6 +139,27 @@ test('a binary module runs, but not the machine code that wasmer compiles from i
   assert.deepEqual(await run(t, { command: [plain], digest: digestOf(binary) }), [9, '']);
   const [refused, why] = await run(t, { command: [compiled], digest: digestOf(readFileSync(compiled)) });
   assert.equal(refused, 1, why);
+});
+
+test('even without a firewall, wasmer fetches no URL that a module names as a package', async (t) => {
+  const requested: (string | undefined)[] = [];
+  const listen = async () => {
+    const listener = createServer((request, response) => response.end(String(requested.push(request.url))));
+    await once(listener.listen(0, '127.0.0.1'), 'listening');
+    return { listener, port: (listener.address() as AddressInfo).port };
+  };
+  const [target, own] = [await listen(), await listen()];
+  own.listener.close();
+  t.after(() => target.listener.close());
+  const server = buildServer();
+  writeFileSync(moduleAt('server.wasm'), server);
+  const publish = { addr: '127.0.0.1', port: own.port, containerPort: 80 };
+  await start(t, { command: [moduleAt('server.wasm')], digest: digestOf(server), once: false, publish });
+
+  const ask = async (path: string) => (await fetch(`http://127.0.0.1:${own.port}${path}`)).text();
+  await waitFor('the module', () => ask('/'));
+  assert.equal(await ask(`/p/http://127.0.0.1:${target.port}/package`), 'tried');
+  assert.deepEqual(requested, []);
 });
 
 test('a crash of wasmer is a failure, although wasmer exits with 0', async (t) => {

@@ -110,11 +110,19 @@ function moduleEngine(processes: Engine, starter: LocalStarter): Engine {
 
 /**
  * Wraps a starter so that each process gets the path of wasmer, a directory in memory for copies of its files
- * (`COPIES`), and the module's variables with the launcher's prefix. A removal also deletes that directory.
+ * (`COPIES`), and the module's variables with the launcher's prefix. A restart or a removal deletes that directory.
  */
 function withWasmer(starter: LocalStarter): ProcessStarter {
+  const removeCopies = async (name: string): Promise<void> => {
+    const copies = (await starter.list()).find((observed) => observed.name === name)?.spec.env['COPIES'];
+    // Unlike Node.js, rm follows no link that the user of the module swaps in. Without root, it needs the permission
+    // to write.
+    if (copies !== undefined)
+      await runProgram('sh', ['-c', 'rm -rf "$0" 2>/dev/null || { chmod -R u+w "$0"; rm -rf "$0"; }', copies]);
+  };
   return {
     start: async (spec, secretEnv = {}) => {
+      await removeCopies(spec.name);
       const secrets = 'PHOTONCLOUD_SECRETS' in spec.env && {
         PHOTONCLOUD_SECRETS: secretsDirectory,
         CREDENTIALS_DIRECTORY: secretsDirectory,
@@ -136,11 +144,7 @@ function withWasmer(starter: LocalStarter): ProcessStarter {
     stop: (name, signal, timeoutS) => starter.stop(name, signal, timeoutS),
     output: (name) => starter.output(name),
     remove: async (name) => {
-      const copies = (await starter.list()).find((observed) => observed.name === name)?.spec.env['COPIES'];
-      // Unlike Node.js, rm follows no link that the user of the module swaps in. Without root, it needs the permission
-      // to write.
-      if (copies !== undefined)
-        await runProgram('sh', ['-c', 'rm -rf "$0" 2>/dev/null || { chmod -R u+w "$0"; rm -rf "$0"; }', copies]);
+      await removeCopies(name);
       await starter.remove(name);
     },
     subscribe: (onChange) => starter.subscribe(onChange),

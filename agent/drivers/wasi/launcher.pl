@@ -1,10 +1,11 @@
-# launcher.pl FAILURE_CODE PREFIX MODULE NAME DIGEST COUNT [SOURCE TARGET ACCESS]… [ARGUMENT]… INODES
+# launcher.pl FAILURE_CODE PREFIX MODULE NAME DIGEST NETWORK COUNT [SOURCE TARGET ACCESS]… [ARGUMENT]… INODES
 # Runs a module with wasmer, and with COUNT directories. The environment variables with PREFIX become those of the
 # module. It writes a package for wasmer, because only the manifest of a package can have variables.
+# NETWORK has wasmer's rules for sockets. If it is empty, the module gets none.
 my ($failure_code, $prefix) = splice @ARGV, 0, 2;
 sub fail { print STDERR "$_[0]\n"; exit $failure_code }
 sub quoted { '"' . $_[0] =~ s/[\0-\x1f\x7f"\\]/sprintf('\u%04x', ord $&)/ger . '"' }
-my ($module, $name, $digest, $count) = splice @ARGV, 0, 4;
+my ($module, $name, $digest, $network, $count) = splice @ARGV, 0, 5;
 my @inodes = split ' ', pop @ARGV;
 my $private = $ENV{COPIES};
 mkdir $private, 0700 and mkdir "$private/package" and chdir "$private/package" or fail "could not create $private: $!";
@@ -43,8 +44,11 @@ for my $at (1 .. $count) {
 }
 
 $ENV{HOME} = $private;
+# Whatever its rules, wasmer fetches each URL that a module names as a package. No proxy can listen at this port.
+$ENV{ALL_PROXY} = 'http://127.0.0.1:0';
+my @network = $network ? "--net=$network" : ();
 open my $output, '-|', 'sh', '-c', 'exec "$@" 2>&1', 'sh',
-  $ENV{RUNTIME}, 'run', '--quiet', '--disable-cache', @volumes, "$private/package", '--', @ARGV
+  $ENV{RUNTIME}, 'run', '--quiet', '--disable-cache', @network, @volumes, "$private/package", '--', @ARGV
   or fail "could not start wasmer: $!";
 $| = 1;
 my ($seen, $has_crashed) = ('');

@@ -1,12 +1,14 @@
-// WebAssembly modules as jobs, with the real wasmer. They try to leave their directories.
+// WebAssembly modules as jobs and as a service, with the real wasmer. They try to leave their directories, and to reach
+// the network. The tests of the service build on each other.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { digestOf, probe } from '#agent/drivers/wasi/testing/probe.ts';
+import { buildServer, digestOf, probe } from '#agent/drivers/wasi/testing/probe.ts';
 import { readRecord } from '#testing/records.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 import { waitFor } from '#testing/scratch.ts';
-import type { Manifest } from '#e2e/scenarios/support.ts';
+import { call, failures, instances, type Manifest, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { busyboxImage } from '#e2e/machines/images.ts';
 import { copyTo } from '#e2e/machines/packages.ts';
 
 let cluster: InstalledCluster;
@@ -32,8 +34,25 @@ async function runJob(job: Manifest): Promise<{ code: number; lines: string[] }>
   return { code, lines: stdout.split('\n').filter((line) => line !== '' && !line.startsWith('the newest run')) };
 }
 
+const server = buildServer();
+const hello = 'hello from a module';
+const upstreamPort = 9000;
+
+const moduleService = (version: string): Manifest => ({
+  name: 'greeter',
+  protocol: 'http',
+  ports: { http: 80 },
+  routes: [{ host: 'greeter.example' }],
+  upstreams: [{ service: 'back', bind: upstreamPort }],
+  run: { driver: 'wasi', command: ['/opt/server.wasm'], digest: digestOf(server), env: { VERSION: version } },
+});
+
+const ingress = () => ({ host: cluster.first.ip, port: 80 });
+const ask = async (path: string): Promise<string> => (await call(ingress(), 'greeter.example', path)).body;
+const copiesInMemory = (): Promise<string> => cluster.first.must('ls /dev/shm | grep photoncloud-module; :');
+
 before(async () => {
-  cluster = await installCluster({ name: 'wasi', machines: [{ agent: { wasi: { enabled: true } } }] });
+  cluster = await installCluster({ name: 'wasi', machines: [{ roles: 'ingress', agent: { wasi: { enabled: true } } }] });
   const { first } = cluster;
   await copyTo(first, condaProgram('wasmer'), wasmer);
   await first.write('/opt/probe.wat', probe);
@@ -135,4 +154,59 @@ test('a module gets its secrets, which are in no argument list, and its exit cod
     'r /run/secrets/token: ok',
   ])
     assert.ok(lines.includes(line), `${line} is missing in:\n${lines.join('\n')}`);
+});
+
+test('a module serves a route and another service, and calls its upstream', async () => {
+  const { admin, first } = cluster;
+  await first.write('/opt/server.wasm', server);
+  const serve = 'echo back >/www/index.html; trap exit TERM; httpd -f -p 8080 -h /www & wait';
+  await admin.apply([serviceOf('back', {}, { image: busyboxImage, command: ['sh', '-c', serve] })], '--wait');
+  assert.equal((await admin.tryApply([moduleService('one')])).code, 2, 'it needs a grant');
+  await admin.apply([moduleService('one')], '--allow-host-access', '--wait');
+
+  await waitFor('the route', async () => (await ask('/')) === hello);
+  assert.equal(await first.must('docker exec $(docker ps -qf name=back) wget -qO- http://greeter/'), hello);
+  assert.equal(await ask(`/c/127.0.0.1:${upstreamPort}`), 'back\n');
+  assert.match((await admin.ctl(['logs', 'greeter'])).stdout, /listening/);
+});
+
+test('the module of a service reaches no other port, and only its sidecar reaches it', async () => {
+  const { first } = cluster;
+  await first.write('/srv/open/index.html', 'open');
+  await first.must('systemd-run --unit open busybox httpd -f -vv -p 61500 -h /srv/open');
+  await first.waitFor('the server', () => first.must('curl -fsS 127.0.0.1:61500', { user: 'daemon' }));
+
+  for (const address of ['127.0.0.1', first.ip]) {
+    assert.equal(await ask(`/c/${address}:61500`), 'refused');
+    assert.equal(await ask(`/p/http://${address}:61500/package`), 'tried');
+  }
+  assert.doesNotMatch(await first.must('journalctl --sync; journalctl --unit open'), /package/);
+
+  const [{ port } = assert.fail()] = await instances(cluster, 'greeter');
+  assert.equal(await first.must(`curl -sS 127.0.0.1:${port}`), hello);
+  assert.equal((await first.run(`curl -s 127.0.0.1:${port}`, { user: 'daemon' })).stdout, '');
+  await assert.rejects(fetch(`http://${first.ip}:${port}/`, { signal: AbortSignal.timeout(2000) }));
+});
+
+test('a restart of the agent and an update fail no request; after a trap, the module starts again', async () => {
+  const { admin, first } = cluster;
+  const calls = steadyCalls(ingress(), 'greeter.example');
+  await first.must('systemctl restart photoncloud-agent');
+  await admin.apply([moduleService('two')], '--allow-host-access', '--wait');
+  await waitFor('the previous instance to stop', async () => (await instances(cluster, 'greeter')).length === 1);
+  await calls.more(5);
+  assert.deepEqual(failures(await calls.stop(), 200), []);
+
+  const copies = (await copiesInMemory()).split('\n').length;
+  await ask('/t');
+  await waitFor('the restart', async () => ((await instances(cluster, 'greeter'))[0]?.restarts ?? 0) > 0);
+  await waitFor('the route', async () => (await ask('/')) === hello);
+  assert.ok((await copiesInMemory()).split('\n').length <= copies, 'the restart left a copy of the module');
+});
+
+test('without the firewall, the module of a service does not start', async () => {
+  const { admin, first } = cluster;
+  await cluster.configureAgent(first, { mesh: { packet_filter: false } });
+  await admin.apply([{ ...moduleService('one'), name: 'late', routes: [], upstreams: [] }], '--allow-host-access');
+  await waitFor('the reason', async () => (await instances(cluster, 'late'))[0]?.reason_code === 'module_unconfined');
 });

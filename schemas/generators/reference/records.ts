@@ -96,7 +96,7 @@ function fieldAt(record: ApiSchema, path: string): Field {
 function needsOf(driver: DriverName): string {
   const { fields, hasImage, isModule } = abilitiesOf({ driver });
   if (isModule)
-    return `- The driver ${code(driver)} runs only jobs without a network, and needs a command and a digest.`;
+    return `- The driver ${code(driver)} needs a command and a digest. A service reaches only its sidecar, and a job has no network.`;
   const refused = driverFields.filter((field) => !fields.includes(field)).map(code);
   const limit = refused.length > 0 ? ` It allows none of ${refused.join(', ')}.` : '';
   return `- The driver ${code(driver)} needs ${hasImage ? 'an image' : 'a command'}.${limit}`;

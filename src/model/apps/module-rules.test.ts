@@ -19,18 +19,26 @@ function jobOf(run: object = {}, fields: object = {}): Service {
   };
 }
 
+const serviceOf = (run: object = {}, fields: object = {}): Service =>
+  jobOf(run, { kind: 'service', ports: { tcp: 80 }, ...fields });
+
 const refused = (job: Service): string[] => checkRules('service', job).map(({ path }) => path);
 const at = (...targets: string[]) => ({ volumes: targets.map((target) => ({ source: '/srv/data', target })) });
 
-test('a module has no sidecar, and another digest is another revision', () => {
+test('only the module of a service has a sidecar, and another digest is another revision', () => {
   assert.deepEqual(refused(jobOf(at('/data', '/data-2'))), []);
   assert.equal(meshModeOf(jobOf()), 'none');
+  assert.deepEqual([refused(serviceOf()), meshModeOf(serviceOf())], [[], 'agent']);
   assert.notEqual(revisionOf(jobOf()), revisionOf(jobOf({ digest: `sha256:${'b'.repeat(64)}` })));
 });
 
 test('a module is refused with a field that it cannot honour', () => {
   const cases: [string, Service][] = [
-    ['$.run.driver', jobOf({}, { kind: 'service' })],
+    ['$.mesh_mode', serviceOf({}, { mesh_mode: 'none' })],
+    ['$.run.host_port', serviceOf({ host_port: 8080 })],
+    ['$.extra_ports[0].host_port', serviceOf({}, { extra_ports: [{ port: 81, host_port: 8081 }] })],
+    ['$.run.user', serviceOf({ user: 'www-data' })],
+    ['$.health.command', serviceOf({}, { health: { command: ['sh'] } })],
     ['$.run.digest', jobOf({ digest: undefined })],
     ['$.run.digest', jobOf({ driver: 'process' })],
     ['$.run.command[0]', jobOf({ command: ['python/python'] })],

@@ -6,17 +6,16 @@ import { secretsDirectory } from '#model/secrets/secrets.ts';
 import { type Refuse, show } from '#model/core/problem.ts';
 
 /**
- * Checks the rules for a module: it is a job with a digest, has neither a network nor signals, and gets only separate
- * directories.
+ * Checks the rules for a module: it has a digest, no network but its sidecar, neither signals nor commands, and only
+ * separate directories.
  */
 export function checkModule(run: Run, service: Service, refuse: Refuse): void {
-  const { command: [module] = [], digest, driver, secrets = [] } = run;
+  const { command: [module] = [], digest, secrets = [] } = run;
   if (!abilitiesOf(run).isModule) {
     const others = driversThat(({ isModule = false }) => isModule).join(' or ');
     if (digest !== undefined) refuse('$.run.digest', digest, 'module', `is for driver ${others} only; leave it out`);
     return;
   }
-  if (service.kind !== 'job') refuse('$.run.driver', driver, 'job_only', `${driver} is for jobs; set kind to Job`);
   if (digest === undefined)
     refuse(
       '$.run.digest',
@@ -31,19 +30,41 @@ export function checkModule(run: Run, service: Service, refuse: Refuse): void {
       'pattern',
       `must be the absolute path of the module on the node; found ${show(module)}`,
     );
-  const networkFields = {
-    ports: Object.keys(service.ports).length > 0 ? service.ports : undefined,
-    mesh_mode: service.mesh_mode === 'agent' ? service.mesh_mode : undefined,
-    upstreams: service.upstreams,
-    'run.host_port': run.host_port,
-  };
-  for (const [path, value] of Object.entries(networkFields))
-    if (value !== undefined)
-      refuse(`$.${path}`, value, 'network', 'needs a network, and a module has none; leave it out');
+  if (service.kind === 'job') checkWithoutNetwork(run, service, refuse);
+  else checkBehindSidecar(run, service, refuse);
+  if (service.health?.command)
+    refuse('$.health.command', service.health.command, 'module', 'would run outside of the module; use http or tcp');
   for (const [at, { on_change: onChange }] of secrets.entries())
     if (onChange === 'signal')
       refuse(`$.run.secrets[${at}].on_change`, onChange, 'module', 'must not be signal: a module gets no signals');
   checkDirectories(run, refuse);
+}
+
+/** Refuses the fields of a job that need a network. */
+function checkWithoutNetwork(run: Run, job: Service, refuse: Refuse): void {
+  const networkFields = {
+    ports: Object.keys(job.ports).length > 0 ? job.ports : undefined,
+    mesh_mode: job.mesh_mode === 'agent' ? job.mesh_mode : undefined,
+    upstreams: job.upstreams,
+    'run.host_port': run.host_port,
+  };
+  for (const [path, value] of Object.entries(networkFields))
+    if (value !== undefined)
+      refuse(`$.${path}`, value, 'network', 'needs a network, and the module of a job has none; leave it out');
+}
+
+/** Refuses the fields of a service that would let its module bypass the sidecar. */
+function checkBehindSidecar(run: Run, service: Service, refuse: Refuse): void {
+  const bypasses = [
+    { path: '$.mesh_mode', value: service.mesh_mode === 'none' ? service.mesh_mode : undefined },
+    { path: '$.run.host_port', value: run.host_port },
+    ...(service.extra_ports ?? []).map(({ host_port: value }, at) => ({ path: `$.extra_ports[${at}].host_port`, value })),
+  ];
+  for (const { path, value } of bypasses)
+    if (value !== undefined)
+      refuse(path, value, 'network', 'bypasses the sidecar, which is the only peer of a module; leave it out');
+  if (run.user !== undefined)
+    refuse('$.run.user', run.user, 'network', 'is for jobs: the firewall confines a module by a user of its own');
 }
 
 /**

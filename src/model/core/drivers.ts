@@ -87,7 +87,10 @@ export interface DriverAbilities {
    * check.
    */
   schedulesChecks: boolean;
-  /** The app is a WebAssembly module with `run.digest`: a job without network, signals, health command or shell. */
+  /**
+   * The app is a WebAssembly module with `run.digest`. It has no signals, health command or shell, and reaches only its
+   * sidecar; a job has none.
+   */
   isModule?: true;
   /** `run.unit` may name an existing unit of systemd, in place of a command. */
   controlsUnits?: true;

@@ -30,8 +30,8 @@ export function trafficSettingsOf(service: { traffic?: t.Service['traffic'] }): 
 }
 
 /** Returns the mesh mode of a service: `agent` if its instances have a sidecar, else `none`. */
-export function meshModeOf({ mesh_mode: mode, run }: Pick<t.Service, 'mesh_mode' | 'run'>): 'agent' | 'none' {
-  return mode ?? (run && abilitiesOf(run).isModule ? 'none' : 'agent');
+export function meshModeOf({ kind, mesh_mode: mode, run }: Pick<t.Service, 'kind' | 'mesh_mode' | 'run'>): 'agent' | 'none' {
+  return mode ?? (kind === 'job' && run && abilitiesOf(run).isModule ? 'none' : 'agent');
 }
 
 /** For the bridges that find no room in the range of their node, unless `docker.network_pool` is set. */

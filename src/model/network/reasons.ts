@@ -217,6 +217,11 @@ export const networkReasons = {
       `its node starts no process while its firewall fails, because processes could call as other services: ${problem}`,
     'make nftables work on the node, where nft list tables must succeed; the process then starts by itself',
   ),
+  module_unconfined: row(
+    { problem: 'text' },
+    ({ problem }) => `its node cannot keep the module from the other ports of the machine: ${problem}`,
+    'run the agent as root, with nftables and mesh.packet_filter, and without process.user; the module then starts by itself',
+  ),
   internal_open: row(
     { problem: 'text' },
     ({ problem }) => `its node cannot keep the container from other networks: ${problem}`,

@@ -173,6 +173,8 @@ export interface FirewallRules {
   ports: readonly PortRule[];
   /** Services of processes with a user of their own. */
   callers: readonly (NamedCaller & { uid: number })[];
+  /** The users of WebAssembly modules, which connect only to the private ports of their own service. */
+  moduleUids?: readonly number[];
   extraPorts: readonly ExtraPort[];
   /** Virtual addresses that refuse the ports which `extraPorts` does not have. */
   exactAddresses?: readonly string[];

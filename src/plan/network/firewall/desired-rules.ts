@@ -16,7 +16,7 @@ import type {
 } from '#plan/core/node/firewall-rules.ts';
 import type { FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodePort, portTableOf } from '#plan/network/ports/port-table.ts';
-import { ownUsersOf } from '#plan/network/ports/port-users.ts';
+import { moduleUsersOf, ownUsersOf } from '#plan/network/ports/port-users.ts';
 import {
   buildsService,
   cloneBuildsService,
@@ -71,6 +71,7 @@ export function desiredRulesOf(observed: NodeSnapshot, firewall: FirewallSnapsho
     routedRange: routedRangeOf(firewall, networks),
     ports: portRulesOf(portTable),
     callers: callers.sort((a, b) => a.uid - b.uid),
+    moduleUids: moduleUsersOf(snapshot),
     extraPorts: range === undefined ? [] : extraPortsOf(addresses),
     exactAddresses: exactAddresses.toSorted(),
     hostServices: hostServicesOf(snapshot, firewall, portTable),

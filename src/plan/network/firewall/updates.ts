@@ -31,6 +31,7 @@ import { sameJson } from '#model/core/json.ts';
 import type { BridgeRule } from '#plan/core/node/firewall-rules.ts';
 import { localAddressesIn } from '#plan/core/node/sidecar-config.ts';
 import { addressOf, portTableOf, privateSidecarPortsOf } from '#plan/network/ports/port-table.ts';
+import { moduleUsersOf, uidOf } from '#plan/network/ports/port-users.ts';
 
 export const firewallKey = 'packet-filter';
 const hostsKey = 'hosts-file';
@@ -202,9 +203,27 @@ function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | u
   return isTablePending(snapshot) ? reasonOf('network_pending', { service: assignment.service }) : undefined;
 }
 
+/**
+ * Returns why the WebAssembly module of a service must not start: it has sockets, and only the firewall's rule for its
+ * user keeps it from the other ports of the machine.
+ */
+function moduleGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
+  if (!appAbilitiesOf(assignment)?.isModule || assignment.job) return undefined;
+  const { firewall, waits } = snapshot;
+  const unconfined = (problem: string): Reason => reasonOf('module_unconfined', { problem });
+  if (!firewall) return unconfined('mesh.packet_filter is false');
+  if (!firewall.view.known) return unconfined(firewall.view.reason);
+  const uid = uidOf(snapshot, assignment);
+  if (uid === undefined || !moduleUsersOf(snapshot).includes(uid)) return unconfined('it has no user of its own');
+  if (firewall.view.value.table !== 'absent' && writtenRulesOf(snapshot)?.moduleUids?.includes(uid)) return undefined;
+
+  const failed = waits.get(firewallKey);
+  return failed ? unconfined(failed.message) : reasonOf('network_pending', { service: assignment.service });
+}
+
 /** Returns why an app must wait for the firewall rules that confine it; undefined if it may start. */
 export function filterGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
-  return processGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
+  return processGate(snapshot, assignment) ?? moduleGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
 }
 
 /**

@@ -258,6 +258,19 @@ function impostorRules(range: string | undefined): string[] {
   ];
 }
 
+/**
+ * Renders output rules that let WebAssembly modules connect only to the private ports of their own service. wasmer can't
+ * do that: it accepts a connection only from an address to which the module may also connect.
+ */
+function moduleRules({ moduleUids = [] }: FirewallRules): string[] {
+  if (moduleUids.length === 0) return [];
+  const ofModule = `meta skuid { ${moduleUids.join(', ')} }`;
+  return [
+    ...bothFamilies((ip, suffix) => `${ofModule} meta skuid . ${ip} daddr . tcp dport @port_users${suffix} accept`),
+    `${ofModule} reject`,
+  ];
+}
+
 /** Renders the conditions for TCP packets to the ports of `addressSets`. */
 const toSet = (name: string): string[] => bothFamilies((ip, suffix) => `${ip} daddr . tcp dport @${name}${suffix}`);
 const strangers = 'strangers';
@@ -514,6 +527,7 @@ function isolationChains(rules: FirewallRules): string[] {
       'ct direction reply meta l4proto != tcp accept',
       ...hostOutputRules(hostServices, sidecarUid, strangers),
       `meta skuid @${trustedUsers} accept`,
+      ...moduleRules(rules),
       'oifname @bridges ct status dnat accept',
       // Packets of the kernel itself have no user, and match none of these.
       `oifname @bridges meta skuid != @${trustedUsers} reject`,

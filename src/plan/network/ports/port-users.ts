@@ -1,5 +1,5 @@
 // Finds the users by which the firewall knows the processes of services. Pure.
-import { appAbilitiesOf, driverOf } from '#model/core/drivers.ts';
+import { appAbilitiesOf, driverOf, driversThat } from '#model/core/drivers.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { knownUnits } from '#plan/core/node/engines.ts';
 import { processUserOf } from '#plan/grants/process-users.ts';
@@ -45,4 +45,22 @@ export function ownUsersOf(snapshot: NodeSnapshot): Map<number, string> {
     ([uid, names]) => names.size === 1 && ![0, agentUid, sidecarUid].includes(uid),
   );
   return new Map(exclusive.flatMap(([uid, names]) => [...names].map((service) => [uid, service])));
+}
+
+/**
+ * Returns the uids of WebAssembly modules, even of those that still run without an assignment. Only users that the agent
+ * has chosen count: other programs of the machine may share any other.
+ */
+export function moduleUsersOf(snapshot: NodeSnapshot): number[] {
+  const { assignments, firewall, leaving } = snapshot;
+  const assigned = [...assignments, ...leaving]
+    .filter((assignment) => appAbilitiesOf(assignment)?.isModule)
+    .map((assignment) => uidOf(snapshot, assignment));
+  const running = driversThat(({ isModule = false }) => isModule)
+    .flatMap((driver) => knownUnits(snapshot, driver))
+    .flatMap(({ state, uid }) => (state === 'running' ? [uid] : []));
+
+  const isChosen = (uid: number | undefined): uid is number =>
+    uid !== undefined && firewall !== undefined && uid >= firewall.processUids.from && uid <= firewall.processUids.to;
+  return [...new Set([...assigned, ...running])].filter(isChosen).sort((a, b) => a - b);
 }

@@ -1,6 +1,7 @@
 // Reads node-agent.toml, checks it and applies defaults.
 import { managedCaddyUser } from './config-schema.ts';
 import { type ClusterSection, type HealthSection, type LogSection, parseConfig, readConfig } from '#platform/config.ts';
+import { isProxmoxHost } from '#platform/system/proxmox.ts';
 import type { ContainerEngineName } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DriverName, NodePolicy, OsUpdate } from '#model/core/generated.ts';
@@ -74,7 +75,7 @@ export function parseAgentConfig(text: string, file: string): AgentConfig {
 
 /**
  * Checks the settings that depend on each other, and returns the configuration with its file's path. With Podman,
- * `policy.deployers` defaults to none. Throws `invalid_config`.
+ * `policy.deployers` defaults to none, and on Proxmox VE, `policy.reboot` to false. Throws `invalid_config`.
  */
 function checked(value: unknown, file: string): AgentConfig {
   const config = value as AgentConfig;
@@ -120,6 +121,8 @@ function checked(value: unknown, file: string): AgentConfig {
       },
     );
   // Podman follows some paths of a container on the machine, as root (ADR 24).
-  const policy = config.docker.engine === 'podman' ? { deployers: [], ...config.policy } : config.policy;
-  return { ...config, policy, file };
+  const ofPodman = config.docker.engine === 'podman' && { deployers: [] };
+  // A reboot would stop guests of which the cluster knows nothing.
+  const ofProxmox = isProxmoxHost() && { reboot: false };
+  return { ...config, policy: { ...ofPodman, ...ofProxmox, ...config.policy }, file };
 }

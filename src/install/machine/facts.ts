@@ -21,6 +21,7 @@ import { hasTool, runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { readLxc } from '#platform/system/lxc.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
+import { hasProxmoxFirewall, readProxmox } from '#platform/system/proxmox.ts';
 import { currentRelease, unitFileOf, unitIn } from '#platform/system/release.ts';
 import { hasSystemd, readUnitState } from '#platform/system/systemd.ts';
 
@@ -47,12 +48,13 @@ export async function enabledPrograms(): Promise<UnitProgram[]> {
 export async function readMachine(): Promise<MachineFacts> {
   const hasRelease = (await currentRelease()) !== undefined;
   const { bavail, bsize } = await statfs('/var/lib');
-  const [docker, caddyUnit, firewall, clock, lxc] = await Promise.all([
+  const [docker, caddyUnit, firewall, clock, lxc, proxmox] = await Promise.all([
     readDocker(),
     readCaddyUnit(),
     readFirewall(),
     tryTool('timedatectl', 'show', '--property=NTPSynchronized', '--value'),
     readLxc(),
+    readProxmox(),
   ]);
   const podman = docker || (await hasDocker()) ? undefined : await readPodman();
   const node = await readNode();
@@ -68,6 +70,7 @@ export async function readMachine(): Promise<MachineFacts> {
     ...(caddyUnit && { caddyUnit }),
     ...(firewall && { firewall }),
     ...(lxc && { lxc }),
+    ...(proxmox && { proxmox }),
     ...(node && { node }),
     listeners: await Promise.all(
       boundPorts('tcp').flatMap(({ inode, port }) => (port < 10_000 ? [ownerOf(port, inode)] : [])),
@@ -181,7 +184,7 @@ async function readCaddyUnit(): Promise<MachineFacts['caddyUnit']> {
 export async function readFirewall(): Promise<MachineFacts['firewall']> {
   if ((await tryTool('ufw', 'status'))?.includes('Status: active'))
     return { name: 'ufw', rules: (await tryTool('ufw', 'show', 'added')) ?? '' };
-  if ((await tryTool('pve-firewall', 'status'))?.includes('enabled/running')) return { name: 'pve-firewall' };
+  if (await hasProxmoxFirewall()) return { name: 'pve-firewall' };
   if ((await readUnitState('firewalld')).isActive) return { name: 'firewalld' };
   return /hook input .{0,200}policy drop/.test((await tryTool('nft', 'list', 'chains')) ?? '')
     ? { name: 'nftables' }

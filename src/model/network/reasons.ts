@@ -307,6 +307,13 @@ export const networkReasons = {
       `add these rules at the top of that chain in /etc/nftables.conf, and load that file again: ct state established,related accept; iifname "br-*" ip saddr ${pool} accept${hook === 'forward' ? `; ct status dnat accept; iifname "${wireguardInterface}" accept` : ''}`,
     'critical',
   ),
+  proxmox_firewall: row(
+    { pool: 'text' },
+    () => 'the firewall of Proxmox VE is on, and drops packets to the host by default',
+    (_, { pool }) =>
+      `add IN ACCEPT -source ${pool} below [RULES] in /etc/pve/local/host.fw, and such a rule for the range of this node`,
+    'critical',
+  ),
   no_way_out: row(
     { hosts: 'texts', pool: 'text' },
     ({ hosts }) => `a container did not reach ${listed(hosts)}, although this machine does`,

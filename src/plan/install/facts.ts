@@ -32,6 +32,8 @@ export interface MachineFacts {
   firewall?: { name: 'ufw'; rules: string } | { name: 'firewalld' | 'pve-firewall' | 'nftables' };
   /** Absent unless the machine is an LXC container. */
   lxc?: LxcFacts;
+  /** Absent unless the machine is a host of Proxmox VE. */
+  proxmox?: ProxmoxFacts;
   /**
    * Absent until the agent has settings. `networkPool`: the range of its containers. `servesRoutes`: its Caddy runs.
    */
@@ -52,6 +54,19 @@ export interface LxcFacts {
   firewallError: string | undefined;
   /** Why Docker could not run a container. Undefined if it could, or if it does not run or has no client. */
   dockerError: string | undefined;
+}
+
+export interface ProxmoxFacts {
+  /** Whether the machine forwards IPv4. */
+  isForwarding: boolean;
+  /** Whether iptables also filters the packets that stay on a bridge. */
+  filtersBridges: boolean;
+  /** As `iptables -S` prints them. */
+  rules: string;
+  /** Whether the firewall of Proxmox VE is on. */
+  hasFirewall: boolean;
+  /** The text of /etc/pve/local/config. */
+  settings: string;
 }
 
 export interface DockerFacts {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseSubnet, type Subnet } from '#plan/core/subnet.ts';
-import type { ClusterFiles, MachineFacts } from './facts.ts';
+import type { ClusterFiles, MachineFacts, ProxmoxFacts } from './facts.ts';
 import { type InstallRequest, planInstall } from './install.ts';
 import { planIngressNode, planMachine, startablePrograms } from './machine-checks.ts';
 
@@ -177,6 +177,35 @@ test('ufw gets the rules for public ports that it lacks, and another firewall ge
     /2379, 9102, 20000-29999 only from the cluster's nodes.*; 8443, 80, 443 from everywhere/,
   );
   assert.equal(proxmox.find('open_firewall'), undefined);
+});
+
+test('on a host of Proxmox VE, an install names what cuts off its guests, or its own certificate', () => {
+  const textWith = (change: Partial<ProxmoxFacts>, facts: Partial<MachineFacts> = {}, isIngress = true): string => {
+    const proxmox = {
+      isForwarding: true,
+      filtersBridges: true,
+      rules: '',
+      hasFirewall: false,
+      settings: '',
+      ...change,
+    };
+    return plan({ proxmox, ...facts }, {}, { isIngress }).text;
+  };
+  const rules = '-P FORWARD DROP\n-A FORWARD -i docker0 -j ACCEPT\n';
+  assert.match(textWith({ rules }), /^warn: the chain FORWARD drops/);
+  assert.equal(textWith({ rules, filtersBridges: false }), '');
+  assert.equal(textWith({ rules: `${rules}-A DOCKER-USER -i vmbr0 -o vmbr0 -j ACCEPT\n` }), '');
+  assert.match(textWith({ isForwarding: false }, { docker: { version: '26.1.5' } }), /^fail: a start of Docker/);
+
+  for (const settings of [
+    'acme: domains=pve.example',
+    'acmedomain0: pve.example',
+    'acmedomain1: a,plugin=standalone',
+  ]) {
+    assert.match(textWith({ settings }), /^warn: Proxmox VE needs port 80/);
+    assert.equal(textWith({ settings }, {}, false), '');
+  }
+  assert.equal(textWith({ settings: 'acme: account=default\nacmedomain0: pve.example,plugin=dns\n' }), '');
 });
 
 test('on an existing node, ufw gets the ports of its routes and the range of its containers', () => {

@@ -12,6 +12,7 @@ import type { Trouble } from '#plan/core/finding.ts';
 import { apiMismatchOf } from '#plan/apps/instances/engine-api.ts';
 import { earliestPlausibleMs } from '#plan/certificates/lifetime.ts';
 import type { LxcFacts, MachineFacts } from './facts.ts';
+import { checkProxmoxInstall } from './proxmox.ts';
 import { freeRange, networkPools } from './ranges.ts';
 import { isTested, type TestedProgram, testedVersions } from './tested-versions.ts';
 import { containersRule } from './ufw.ts';
@@ -65,6 +66,7 @@ export function planMachine(facts: MachineFacts, role: MachineRole): Planned<Mac
   const parts: Partial<Planned<MachineChange>>[] = [
     { changes: facts.hasRelease ? [] : [{ change: 'link_release' }] },
     { troubles: checkSystem(facts) },
+    { troubles: checkProxmoxInstall(facts, served.isIngress) },
     planPorts(facts, role),
     facts.podman ? planPodman(facts.podman) : planDocker(facts),
     planFirewall(facts, served),
@@ -95,6 +97,7 @@ export function planIngressNode(
     troubles.push(
       failure(`caddy.mode is off in ${defaultConfigFile}`, `remove that line and restart the agent, ${withoutRoutes}`),
     );
+  troubles.push(...checkProxmoxInstall(facts, true));
   if (firewall && firewall.name !== 'ufw')
     troubles.push(warning(`${firewall.name} is active`, `let it accept the TCP ports ${routePorts.join(' and ')}`));
   return { missing, troubles, changes: [...changes, ...(planFirewall(facts, role).changes ?? [])] };
@@ -334,11 +337,13 @@ function planFirewall(
   if (firewall.name !== 'ufw') {
     if (configured.includes('photoncloud-agent')) return {};
     const clusterOnlyPorts = [...daemonPorts.filter((port) => !publicPorts.includes(port)), `${from}-${to}`];
+    // The rules of Proxmox VE can't name interfaces by a wildcard.
+    const interfaces = firewall.name === 'pve-firewall' ? '' : ', only on the interfaces br-*';
     const advice = `let it accept ${[
       `the TCP ports ${clusterOnlyPorts.join(', ')} only from the cluster's nodes and your own networks`,
       ...(publicPorts.length > 0 ? [`${publicPorts.join(', ')} from everywhere`] : []),
       ...(isInMesh ? [`the UDP port ${wireguardPort}`, `packets that ${wireguardInterface} forwards`] : []),
-      `and everything from the containers, only on the interfaces br-*: ${containerRange}, and this node's row of ${commandLine('getRecords', { kind: 'ranges' })}`,
+      `and everything from the containers${interfaces}: ${containerRange}, and this node's row of ${commandLine('getRecords', { kind: 'ranges' })}`,
     ].join('; ')}`;
     return {
       troubles: [

@@ -82,6 +82,12 @@ export function rebootRefusal(
     next: string | Advice,
   ): PhotonError =>
     new PhotonError(code, `could not ${isUpdate ? 'update' : 'reboot'} node/${id}: ${problem}`, { next });
+  if (policy?.reboot === false && node.system?.startsWith('proxmox'))
+    return refusal(
+      'policy_refused',
+      `it is a host of Proxmox VE, whose guests would stop, and ${forbidsReboot}`,
+      'Drain it and reboot it in Proxmox VE, or set reboot = true under [policy] in its node-agent.toml',
+    );
   if (policy?.reboot === false)
     return refusal('policy_refused', forbidsReboot, 'Reboot it by hand, or change its node-agent.toml');
   if (!liveness.has(id))

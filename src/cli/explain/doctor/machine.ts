@@ -12,6 +12,7 @@ import { runcVersionOf } from '#plan/grants/runc.ts';
 import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';
 import { listTable } from '#platform/system/nftables.ts';
 import { listensAt } from '#platform/system/procfs.ts';
+import { isProxmoxHost, readProxmox } from '#platform/system/proxmox.ts';
 import { known } from '#ops/store/known.ts';
 import { parseTimeState } from '#platform/time/trusted-time.ts';
 import { runTool } from '#platform/system/exec.ts';
@@ -41,6 +42,7 @@ export async function gatherMachine({ dataDir, file, filter, socket }: MachineSe
     dockerd: await known(() => (socket === undefined ? undefined : dockerdAt(socket))),
     isolation: await known(() => filter && isolationBy(filter.table)),
     unit: await known(() => unitOfAgent(file)),
+    ...(isProxmoxHost() && { proxmox: await known(readProxmox) }),
     clockJumpMs: await unconfirmedJumpMs(dataDir),
   };
 }

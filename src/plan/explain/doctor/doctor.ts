@@ -16,7 +16,7 @@ import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
 import { checkCaddyVersions, checkIngress } from './ingress.ts';
 import { checkDaemons, checkFaults } from './faults.ts';
-import { checkMachine } from './machine.ts';
+import { checkMachine, checkProxmoxHost } from './machine.ts';
 import { checkNetwork, checkSidecarPaths } from './network.ts';
 import { checkOs } from './os.ts';
 import { checkPairs } from './pairs.ts';
@@ -124,5 +124,10 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
 function checkHost({ agent, store }: DoctorFacts): Finding[] {
   if (!isKnown(agent)) return [];
   const { machine, nodeId } = agent.value;
-  return [...checkMachine(machine), ...checkFaults(store, nodeId), ...checkNetwork(machine, store.nodes, nodeId)];
+  return [
+    ...checkMachine(machine),
+    ...checkProxmoxHost(machine, store.nodes, nodeId),
+    ...checkFaults(store, nodeId),
+    ...checkNetwork(machine, store.nodes, nodeId),
+  ];
 }

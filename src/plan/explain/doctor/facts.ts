@@ -16,6 +16,7 @@ import type { IngressFacts, RouteAnswer } from './ingress.ts';
 import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 import type { StoreAccessFacts } from '#plan/explain/findings/facts.ts';
+import type { ProxmoxFacts } from '#plan/install/facts.ts';
 import type { PairFacts } from './pairs.ts';
 import type { DataLoss } from './data-loss.ts';
 import type { SinglePoint } from './single-points.ts';
@@ -170,6 +171,8 @@ export interface MachineFacts {
   trial?: Known<Trial>;
   /** By how much the clock has jumped ahead while the agent ran. Absent if it has returned, or NTP confirms it. */
   clockJumpMs?: number | undefined;
+  /** Absent unless the machine is a host of Proxmox VE. */
+  proxmox?: Known<ProxmoxFacts | undefined>;
   /** The agent's systemd unit; undefined if systemd does not run the agent. */
   unit: Known<{ name: string; killMode: string } | undefined>;
 }

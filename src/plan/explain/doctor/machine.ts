@@ -1,9 +1,11 @@
 // Checks settings of this machine that would stop its workloads, or expose them.
+import type { Node } from '#model/core/generated.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { isRuncFixed } from '#plan/grants/runc.ts';
+import { checkProxmox } from '#plan/install/proxmox.ts';
 import type { MachineFacts } from './facts.ts';
 import { checkFindings, troubleOf, troublesOf } from './finding.ts';
-import { type Finding, isKnown } from '#plan/core/finding.ts';
+import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 
 /** Checks the data directory, the kernel, Docker's settings and the agent's unit. */
 export function checkMachine({
@@ -30,6 +32,15 @@ export function checkMachine({
     ...checkDockerd(dockerd, isKnown(isolation) && isolation.value === 'on'),
     ...checkUnit(unit),
   ];
+}
+
+/** Checks what this node breaks on a host of Proxmox VE. Empty on other machines. */
+export function checkProxmoxHost({ proxmox }: MachineFacts, nodes: Known<readonly Node[]>, nodeId: string): Finding[] {
+  if (!proxmox) return [];
+  const node = isKnown(nodes) ? nodes.value.find(({ node_id: id }) => id === nodeId) : undefined;
+  const isIngress = node?.roles?.includes('ingress') === true;
+  const troubles = troublesOf(proxmox, (facts) => (facts ? checkProxmox(facts, isIngress) : []));
+  return checkFindings('proxmox', troubles, 1, 'no policy of Docker drops the IPv4 packets of bridged guests');
 }
 
 /**

@@ -13,7 +13,7 @@ import { conditionFinding } from '#plan/explain/findings/nodes.ts';
  * real test packets to and from containers have shown, or why the test could not run.
  */
 export function checkNetwork(
-  { isolation, trial }: MachineFacts,
+  { isolation, proxmox, trial }: MachineFacts,
   nodes: Known<readonly Node[]>,
   nodeId: string,
 ): Finding[] {
@@ -51,7 +51,7 @@ export function checkNetwork(
     ...checkFindings(
       'names',
       [
-        packets && namesTrouble(packets, likelyCause ?? reportedAs('names_off')[0] ?? dropAt('input', packets)),
+        packets && namesTrouble(packets, likelyCause ?? reportedAs('names_off')[0] ?? inputDrop(proxmox, packets)),
         ...troublesOf(nodes, () => reportedAs('names_off', 'names_missing')),
       ],
       trialCount,
@@ -70,6 +70,14 @@ export function checkSidecarPaths(nodes: readonly Node[]): Finding[] {
       .map((trouble) => ({ ...trouble, message: `${node}: ${trouble.message}` })),
   );
   return checkFindings('sidecars', troubles, 0, '');
+}
+
+/** Returns the other firewall that most likely drops the packets from containers to this machine. */
+function inputDrop(proxmox: MachineFacts['proxmox'], packets: Packets): Trouble | undefined {
+  // It drops by a last rule, and not by the policy of a chain.
+  if (proxmox && isKnown(proxmox) && proxmox.value?.hasFirewall)
+    return troubleOf(reasonOf('proxmox_firewall', { pool: packets.pool }));
+  return dropAt('input', packets);
 }
 
 /** Returns the chains of another firewall that drop by default at a hook, as the likely cause of lost packets. */

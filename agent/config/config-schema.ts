@@ -85,7 +85,7 @@ const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
 const driverDescriptions: Record<DriverName, string> = {
   docker: 'Configures how the agent runs containers, with Docker or Podman.',
   process: 'Configures how the agent runs [processes outside of containers](docs/guides/processes.md).',
-  wasi: 'Turns on services and jobs that are [WebAssembly modules](docs/guides/webassembly.md).',
+  wasi: 'Turns on services and jobs that are [WebAssembly modules](docs/guides/processes.md#run-a-webassembly-module).',
 };
 
 function driverSection(driver: DriverName): object {
@@ -104,7 +104,8 @@ const switchDescriptions: Record<PolicySwitch, string> = {
   exec: 'Whether users may [run commands in containers](docs/guides/verbs.md#run-a-command-in-a-container), and send input to `run`.',
   volumes:
     'Whether users may delete [volumes](docs/guides/volumes.md), search for existing data, [take over containers](docs/guides/take-over.md) of Docker Compose, and send directories.',
-  reboot: 'Whether operators may [reboot the machine](docs/guides/drain.md) through the agent.',
+  reboot:
+    'Whether operators may [reboot the machine](docs/guides/drain.md) through the agent. On a host of Proxmox VE, the default is false.',
   git: 'Whether the node [fetches repositories and builds their images](docs/guides/builds.md#set-up-builder-nodes), if it has the role `builder`.',
 };
 
@@ -121,7 +122,7 @@ const policy = section({
     items: {
       type: 'string',
       pattern:
-        '^((read|write|device)(:/.*)?|(volume|mount|device_rule|gpu|user|unit)(:.+)?|capability(:(?!CAP_)[A-Z_]+)?|loopback(:[1-9][0-9]{0,4})?|unconfined(:(seccomp|apparmor|selinux|mounts))?|privileged|network|pid|ipc|metadata|process|wasi)$',
+        '^((read|write|device)(:/.*)?|(volume|mount|device_rule|gpu|user|unit|guest)(:.+)?|capability(:(?!CAP_)[A-Z_]+)?|loopback(:[1-9][0-9]{0,4})?|unconfined(:(seccomp|apparmor|selinux|mounts))?|privileged|network|pid|ipc|metadata|process|wasi)$',
       maxLength: 1040,
       title: 'access as a grant spells it, such as write:/srv or capability:NET_ADMIN, or only its kind, such as gpu',
     },

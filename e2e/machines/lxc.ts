@@ -25,6 +25,8 @@ export const lxcSettings = {
 };
 
 export class LxcContainer extends Shell {
+  /** Its root directory, on the machine. */
+  readonly root = directory;
   readonly #host: Shell;
 
   constructor(host: Shell) {
@@ -39,7 +41,7 @@ export class LxcContainer extends Shell {
   /** Installs LXC, and copies the files that the machine has now. */
   async create(): Promise<void> {
     await this.#host.must(`mkdir ${directory}
-      tar -c --one-file-system -C / --exclude=./{usr,opt/etcd,var/cache/apt,var/log/journal,var/lib/{docker,containerd,containers}} . | tar -x -C ${directory}
+      tar -c --one-file-system -C / --exclude=./{usr,opt/etcd,var/cache/apt,var/log/journal,var/lib/{docker,containerd,containers,photoncloud*}} . | tar -x -C ${directory}
       cp -a $([ $(stat -c %d /usr) != $(stat -c %d ${directory}) ] || echo --link) /usr ${directory}
       cd ${directory}; tr -d - </proc/sys/kernel/random/uuid >etc/machine-id; echo ${name} >etc/hostname
       ln -s /dev/null /etc/systemd/system/lxc-net.service
@@ -56,8 +58,8 @@ export class LxcContainer extends Shell {
       ip link add lxcbr0 up type bridge; ip address add ${gateway}/24 dev lxcbr0`);
   }
 
-  /** Starts the container with these further settings, after a stop if it runs. */
-  async boot(settings: readonly string[]): Promise<void> {
+  /** Writes the configuration of the container, with these further settings. */
+  async configure(settings: readonly string[]): Promise<void> {
     const config = [
       'lxc.include = /usr/share/lxc/config/common.conf',
       `lxc.uts.name = ${name}`,
@@ -71,9 +73,14 @@ export class LxcContainer extends Shell {
     ];
     await this.#host.write(`/var/lib/lxc/${name}/config`, `${config.join('\n')}\n`);
     // As in boot.sh.
+    await this.#host.must(`[ -e /sys/fs/cgroup/cgroup.controllers ] ||
+      echo lxc.init.cmd = /sbin/init SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 systemd.unified_cgroup_hierarchy=0 >>/var/lib/lxc/${name}/config`);
+  }
+
+  /** Starts the container with these further settings, after a stop if it runs. */
+  async boot(settings: readonly string[]): Promise<void> {
+    await this.configure(settings);
     await this.#host.must(`if lxc-ls --running | grep -q ${name}; then lxc-stop --name ${name}; fi
-      [ -e /sys/fs/cgroup/cgroup.controllers ] ||
-        echo lxc.init.cmd = /sbin/init SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 systemd.unified_cgroup_hierarchy=0 >>/var/lib/lxc/${name}/config
       systemd-run --quiet --scope --property=Delegate=yes lxc-start --name ${name} --logfile /tmp/lxc.log || { cat /tmp/lxc.log; false; }`);
     await this.waitFor('systemd', () => this.hasBooted());
   }

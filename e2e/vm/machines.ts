@@ -17,7 +17,8 @@ const system = 'debian-13';
 const emulatedPatienceMs = 4 * patienceMs;
 const shellLine = (command: readonly string[]): string => command.map(quote).join(' ');
 
-async function findBase(): Promise<string> {
+/** Returns the directory of disk.sh. */
+export async function findBase(): Promise<string> {
   const building = promisify(execFile)(join(import.meta.dirname, 'disk.sh'), [await findImage(system)]);
   building.child.stderr?.pipe(process.stderr);
   return (await building).stdout.trim();

@@ -6,7 +6,7 @@ import { buildServer, digestOf, probe } from '#agent/drivers/wasi/testing/probe.
 import { readRecord } from '#testing/records.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 import { waitFor } from '#testing/scratch.ts';
-import { call, failures, instances, type Manifest, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
+import { call, failures, instances, type Manifest, policyOf, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { copyTo } from '#e2e/machines/packages.ts';
@@ -52,7 +52,10 @@ const ask = async (path: string): Promise<string> => (await call(ingress(), 'gre
 const copiesInMemory = (): Promise<string> => cluster.first.must('ls /dev/shm | grep photoncloud-module; :');
 
 before(async () => {
-  cluster = await installCluster({ name: 'wasi', machines: [{ roles: 'ingress', agent: { wasi: { enabled: true } } }] });
+  cluster = await installCluster({
+    name: 'wasi',
+    machines: [{ roles: 'ingress', agent: { wasi: { enabled: true } } }],
+  });
   const { first } = cluster;
   await copyTo(first, condaProgram('wasmer'), wasmer);
   await first.write('/opt/probe.wat', probe);
@@ -160,7 +163,9 @@ test('a module serves a route and another service, and calls its upstream', asyn
   const { admin, first } = cluster;
   await first.write('/opt/server.wasm', server);
   const serve = 'echo back >/www/index.html; trap exit TERM; httpd -f -p 8080 -h /www & wait';
-  await admin.apply([serviceOf('back', {}, { image: busyboxImage, command: ['sh', '-c', serve] })], '--wait');
+  const back = serviceOf('back', {}, { image: busyboxImage, command: ['sh', '-c', serve] });
+  const policies = [policyOf('back', 'greeter', 'strict', true), policyOf('greeter', 'back', 'strict', true)];
+  await admin.apply([back, ...policies.map((policy) => ({ ...policy, environment: 'prod' }))], '--wait');
   assert.equal((await admin.tryApply([moduleService('one')])).code, 2, 'it needs a grant');
   await admin.apply([moduleService('one')], '--allow-host-access', '--wait');
 

@@ -58,7 +58,10 @@ function checkBehindSidecar(run: Run, service: Service, refuse: Refuse): void {
   const bypasses = [
     { path: '$.mesh_mode', value: service.mesh_mode === 'none' ? service.mesh_mode : undefined },
     { path: '$.run.host_port', value: run.host_port },
-    ...(service.extra_ports ?? []).map(({ host_port: value }, at) => ({ path: `$.extra_ports[${at}].host_port`, value })),
+    ...(service.extra_ports ?? []).map(({ host_port: value }, at) => ({
+      path: `$.extra_ports[${at}].host_port`,
+      value,
+    })),
   ];
   for (const { path, value } of bypasses)
     if (value !== undefined)

@@ -160,6 +160,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     command: run.command,
     digest: run.digest,
     unit: run.unit,
+    guest_address: run.guest_address,
     args: run.args ?? [],
     env: run.env ?? {},
     env_file: run.env_file,

@@ -17,6 +17,16 @@ test('a service with a unit needs no command, but the port at which the unit lis
   ]);
 });
 
+test('a guest has an address of its own in place of a port of the machine', () => {
+  const guest = { ports: { tcp: 80 }, run: { ...run, guest_address: '10.0.3.2' } };
+  assert.deepEqual(refused({ ...guest, extra_ports: [{ port: 81 }] }), []);
+  assert.deepEqual(refused({ ...guest, run: { ...guest.run, host_port: 3000 } }), ['$.run.host_port']);
+  assert.deepEqual(refused({ ...guest, replicas: 2, mesh_mode: 'none' }), ['$.mesh_mode', '$.replicas']);
+  for (const address of ['127.0.0.2', '0.0.0.0'])
+    assert.deepEqual(refused({ ...guest, run: { ...run, guest_address: address } }), ['$.run.guest_address']);
+  assert.deepEqual(refused({ run: { image: 'wiki', guest_address: '10.0.3.2' } }), ['$.run.guest_address']);
+});
+
 test('a unit is refused with a command of the record, in a container, for a job, and if it belongs to the cluster', () => {
   assert.deepEqual(refused({ run: { ...run, command: ['sh'], user: 'root' } }), ['$.run.command', '$.run.user']);
   assert.deepEqual(refused({ health: { type: 'command', command: ['sh'] } }), ['$.health.type']);

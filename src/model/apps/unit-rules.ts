@@ -1,5 +1,6 @@
 // Rules for a service that names an existing unit of systemd. The unit's own file says what runs, as which user, and
 // how it stops.
+import { isLoopback } from '#model/core/address.ts';
 import { calledProtocolOf } from '#model/network/ports.ts';
 import { abilitiesOf, driversThat } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
@@ -17,10 +18,14 @@ const unitFileFields = [
   'stop_timeout_s',
 ] as const;
 
-/** Checks the rules for a service that runs an existing systemd unit. Does nothing without `run.unit`. */
+/** Checks the rules for a service that runs an existing systemd unit. */
 export function checkUnit(run: Run, service: Service, refuse: Refuse): void {
-  const { unit } = run;
-  if (unit === undefined) return;
+  const { guest_address: guestAddress, unit } = run;
+  if (unit === undefined) {
+    if (guestAddress !== undefined)
+      refuse('$.run.guest_address', guestAddress, 'unit', 'needs run.unit, which starts the guest');
+    return;
+  }
   if (!abilitiesOf(run).controlsUnits) {
     const drivers = driversThat(({ controlsUnits }) => controlsUnits === true).join(' or ');
     return refuse('$.run.unit', unit, 'unit', `is for driver ${drivers} only; set run.driver, or leave it out`);
@@ -37,14 +42,30 @@ export function checkUnit(run: Run, service: Service, refuse: Refuse): void {
     ...(calledProtocolOf(service) === undefined ? [] : [{ path: '$.run', port: run.host_port }]),
     ...(service.extra_ports ?? []).map(({ host_port: port }, at) => ({ path: `$.extra_ports[${at}]`, port })),
   ];
-  for (const { path, port } of ports)
-    if (port === undefined)
-      refuse(`${path}.host_port`, port, 'required', 'is missing: name the port at which the unit listens');
+  if (guestAddress !== undefined) checkGuest(guestAddress, service, refuse);
+  for (const { path, port } of ports) {
+    if (guestAddress !== undefined && port !== undefined)
+      refuse(`${path}.host_port`, port, 'unit', 'has no effect with run.guest_address; leave it out');
+    if (guestAddress === undefined && port === undefined)
+      refuse(
+        `${path}.host_port`,
+        port,
+        'required',
+        'is missing: name the port at which the unit listens, or set run.guest_address',
+      );
+  }
   // Otherwise its port keeps two instances off one node.
-  if (ports.length > 0) return;
+  if (ports.length > 0 && guestAddress === undefined) return;
   const { placement, replicas = 1, update } = service;
   if (replicas > 1 && placement?.max_per_node !== 1)
     refuse('$.replicas', replicas, 'unit', 'needs placement.max_per_node: 1, because a machine has the unit only once');
   if (update?.order === 'start-first')
     refuse('$.update.order', update.order, 'unit', 'must be stop-first, because a machine has the unit only once');
+}
+
+/** Checks that a guest has an address of its own, and a sidecar that passes calls to it. */
+function checkGuest(address: string, { mesh_mode: mode }: Service, refuse: Refuse): void {
+  if (isLoopback(address) || address === '0.0.0.0')
+    refuse('$.run.guest_address', address, 'unit', 'is the machine itself; set run.host_port instead');
+  if (mode === 'none') refuse('$.mesh_mode', mode, 'unit', 'must be agent: the sidecar passes calls to the guest');
 }

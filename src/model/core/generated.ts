@@ -86,7 +86,7 @@ export type DamagedSnapshots = {
   repository: RepositoryPath;
 }[];
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `mount:SHARE`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`. `port:PORT`: a route leads to a TCP port that the service does not declare. `port:PORT/udp`: a route leads to a UDP port.
+ * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `mount:SHARE`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `guest:ADDRESS`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`. `port:PORT`: a route leads to a TCP port that the service does not declare. `port:PORT/udp`: a route leads to a UDP port.
  *
  * @maxItems 512
  *
@@ -266,7 +266,7 @@ export type PathInVolume = string;
  */
 export type Arch = string;
 /**
- * `ID` and `VERSION_ID` of /etc/os-release, as the agent reports them: `debian 12`.
+ * `ID` and `VERSION_ID` of /etc/os-release, as the agent reports them: `debian 12`. A host of Proxmox VE has its own name and version: `proxmox 9.0`.
  */
 export type System = string;
 /**
@@ -1084,6 +1084,10 @@ export interface Run {
    * An existing unit of systemd that the agent starts, stops and probes, in place of `command`; driver process only. Needs a grant.
    */
   unit?: string;
+  /**
+   * The IPv4 address of the system container or virtual machine that `unit` starts. The sidecar and health checks reach it there, at the ports of the service. Needs a grant.
+   */
+  guest_address?: string;
   /**
    * Arguments after the command or the entrypoint, like `command` in a compose file.
    *

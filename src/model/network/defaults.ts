@@ -30,7 +30,11 @@ export function trafficSettingsOf(service: { traffic?: t.Service['traffic'] }): 
 }
 
 /** Returns the mesh mode of a service: `agent` if its instances have a sidecar, else `none`. */
-export function meshModeOf({ kind, mesh_mode: mode, run }: Pick<t.Service, 'kind' | 'mesh_mode' | 'run'>): 'agent' | 'none' {
+export function meshModeOf({
+  kind,
+  mesh_mode: mode,
+  run,
+}: Pick<t.Service, 'kind' | 'mesh_mode' | 'run'>): 'agent' | 'none' {
   return mode ?? (kind === 'job' && run && abilitiesOf(run).isModule ? 'none' : 'agent');
 }
 

@@ -58,6 +58,7 @@ const formats: Record<string, string> = {
 /** Patterns that users often miss, by how the pattern ends. */
 const patternRules: Record<string, string> = {
   '\\.service$': 'must be the full name of a service of systemd, such as wiki.service',
+  '[1-9]?[0-9])){3}$': 'must be an IPv4 address, such as 10.0.3.2',
   '^sha256:[0-9a-f]{64}$': 'must be sha256: followed by 64 hexadecimal digits in lower case',
 };
 

@@ -25,7 +25,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.external_networks.name run.volumes.driver_opts.type run.volumes.driver_opts.device run.volumes.driver_opts.o
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen routes.port run.image_volumes
       routes.protocol
-      run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
+      run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.guest_address run.host_port extra_ports.host_port`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.digest run.pinned_image run.build.script run.args run.env run.unset_env run.volumes.target run.volumes.local run.stop_signal

@@ -160,6 +160,8 @@ function partsOf(access: string): [string, string] {
         `the machine's unit ${value}`,
         'starts and stops it, reads its journal, and lets it call as this service',
       ];
+    case 'guest':
+      return [`the address ${value}`, 'its callers and routes reach every port there, from the machine'];
     case 'loopback':
       return [
         `port ${value} on the machine's loopback address`,

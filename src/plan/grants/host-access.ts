@@ -48,6 +48,7 @@ export function hostAccessOf(run: Run): string[] {
       .map((name) => `capability:${name}`),
     ...(user !== undefined && abilitiesOf(run).usesMachineUsers ? [`user:${user}`] : []),
     ...(abilitiesOf(run).isContainer ? [] : [run.unit === undefined ? driverOfRun(run) : `unit:${run.unit}`]),
+    ...(run.guest_address === undefined ? [] : [`guest:${run.guest_address}`]),
     ...(registryPort === undefined ? [] : [`loopback:${registryPort}`]),
     ...machinePortsOf(run).flatMap(portAccessOf),
     ...(privileged || run.post_start?.some((hook) => hook.privileged) ? ['privileged'] : []),

@@ -61,7 +61,9 @@ export function probeTargetOf(
   const probe = type === 'image' && container && !container.health ? 'tcp' : type;
   if (!app || !listens(work.assignment) || probe === 'none' || probe === 'command' || probe === 'image')
     return undefined;
-  const pid = driverOf(work.assignment) && container?.pid;
+  // The process of a guest's unit does not have the guest's sockets.
+  const isGuest = work.assignment.run?.guest_address !== undefined;
+  const pid = isGuest ? undefined : driverOf(work.assignment) && container?.pid;
   const isUnit = work.assignment.run?.unit !== undefined;
   return {
     type: probe,

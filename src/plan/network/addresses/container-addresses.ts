@@ -143,7 +143,7 @@ export function isPublished(
 export interface AppEndpoint {
   addr: string;
   port: number;
-  /** How a container is reached: at its own address, through the engine's proxy, or on the host network. */
+  /** How a container or a guest is reached: at its own address, through the engine's proxy, or on the host network. */
   container?: 'own' | 'published' | 'host';
 }
 
@@ -173,6 +173,8 @@ export function appEndpoint({ assignment, unit, memory }: ReachedApp, network?: 
   if (!app) return undefined;
   const { addr, port, container_port: containerPort } = app;
   if (assignment.run?.network === 'host') return { addr, port, container: 'host' };
+  const guestAddress = assignment.run?.guest_address;
+  if (guestAddress !== undefined) return { addr: guestAddress, port: containerPort, container: 'own' };
   if (!appAbilitiesOf(assignment)?.hasOwnNetwork) return { addr, port };
   const container = unit.known ? unit.value : undefined;
   const address = container ? container.address : memory.address;

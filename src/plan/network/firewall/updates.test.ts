@@ -652,6 +652,26 @@ test('a process waits while the firewall of an agent of root fails, but not with
   }
 });
 
+test('the module of a service starts only after the firewall confines its user', () => {
+  const module = assignment('web-0', { run: { driver: 'wasi', command: ['/opt/web.wasm'] } });
+  const withUser = (uid: number, view: Partial<FirewallView> = {}): NodeSnapshot =>
+    node(
+      view,
+      { users: new Map([['own', uid]]), processUids: { from: 70_000, to: 79_999 } },
+      { assignments: [module], processUsers: new Map([['web', 'own']]) },
+    );
+  const waitsFor = (snapshot: NodeSnapshot) => filterGate(snapshot, module)?.code;
+  const rules = planned(withUser(70_001)) ?? assert.fail();
+  assert.match(tableScript('t', rules), /meta skuid \{ 70001 \} reject/);
+  assert.equal(waitsFor(withUser(70_001, { table: 'current', written: { rules } })), undefined);
+  assert.equal(waitsFor(withUser(70_002, { table: 'current', written: { rules } })), 'network_pending');
+  assert.equal(waitsFor(withUser(70_001, { table: 'absent', written: { rules } })), 'network_pending');
+
+  assert.deepEqual(planned(withUser(33))?.moduleUids, [], 'other programs may have this user');
+  const { firewall: _none, ...off } = withUser(70_001);
+  assert.deepEqual([withUser(33), off].map(waitsFor), ['module_unconfined', 'module_unconfined']);
+});
+
 test("a bridge reaches a cloud's metadata only while all its containers ask for that, and no other container starts on it", () => {
   const asking = (id: string, asks: boolean): Assignment =>
     assignment(id, { mesh: { mode: 'none' }, run: { image: 'app:1', cloud_metadata: asks } });

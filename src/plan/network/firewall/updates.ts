@@ -223,7 +223,12 @@ function moduleGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | un
 
 /** Returns why an app must wait for the firewall rules that confine it; undefined if it may start. */
 export function filterGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
-  return processGate(snapshot, assignment) ?? moduleGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
+  return (
+    processGate(snapshot, assignment) ??
+    moduleGate(snapshot, assignment) ??
+    internalGate(snapshot, assignment) ??
+    metadataGate(snapshot, assignment)
+  );
 }
 
 /**

@@ -26,6 +26,8 @@ services:
     volumes: [files:/files, state:/var/syncthing]
     environment:
       OWNER: ${OWNER:-1000:1000}
+      # Seconds that a copy may be behind, or cut off, before the health check warns.
+      MAX_LAG_S: ${MAX_LAG_S:-120}
       STHOMEDIR: /var/syncthing/config
       # The image would open the GUI and its API on a TCP port, without a password.
       STGUIADDRESS: ""
@@ -74,11 +76,46 @@ services:
               syncthing cli config folders files devices add --device-id "$$id" && known="$$known $$id"
           done
         }
+        api() {
+          curl -fsS -m 30 --unix-socket /var/syncthing/api.sock -H 'X-API-Key: only-root-reaches-the-socket' "http://localhost/rest/$$1"
+        }
+        # Prints why this copy may differ from the others, or nothing.
+        find_lag() {
+          [ "$$completion" ] && connections=$$(api system/connections) || { echo 'lag unknown'; return; }
+          behind=$$(echo "$$completion" | awk '/"need(Items|Deletes)"/ { sum += $$2 } END { print sum + 0 }')
+          offline=$$(echo "$$connections" | grep -c '"connected": false')
+          [ "$$behind" = 0 ] || echo "files behind: $$behind"
+          [ "$$offline" = 0 ] || echo "peers offline: $$offline"
+          echo "$$connections" | grep -q '"connected"' || echo 'no peer found'
+        }
+        # Writes the note that the health check prints. In the check itself, the search of a large directory would time out.
+        report() {
+          set +e
+          lag_s=0 conflicts=0
+          while sleep 10; do
+            completion=$$(api 'db/completion?folder=files')
+            lag=$$(find_lag)
+            if [ "$$lag" ]; then lag_s=$$((lag_s + 10)); else lag_s=0; fi
+            # The sequence number changes with each file.
+            sequence=$$(echo "$$completion" | grep '"sequence"')
+            [ "$$sequence" = "$$searched" ] || conflicts=$$(find /files -name '*.sync-conflict-*' | wc -l)
+            searched=$$sequence
+            warnings=$$(
+              [ "$$conflicts" = 0 ] || echo "conflicts: $$conflicts"
+              [ "$$lag_s" -le "$$MAX_LAG_S" ] || echo "$$lag"
+            )
+            note=$${warnings:+warning: $$warnings}
+            echo "note: $${note:-$${lag:-up to date}}" | tr '\n' , | sed 's/,$$//; s/,/, /g' >/tmp/note.new && mv /tmp/note.new /tmp/note
+          done
+        }
+        echo 'note: starting' >/tmp/note
         pair &
+        report &
         exec syncthing serve --no-browser --no-restart
     healthcheck:
       # Without this marker, Syncthing assumes that the disk is missing, and replicates nothing.
-      test: ls -d /files/.stfolder && syncthing cli show version
+      # A conflict or lag does not fail the check: that would cut the instance off from the others, and block deployments.
+      test: ls -d /files/.stfolder >/dev/null && syncthing cli show version >/dev/null && cat /tmp/note
       interval: 30s
       start_interval: 2s
     deploy: { mode: global }

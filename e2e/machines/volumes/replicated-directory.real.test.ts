@@ -37,7 +37,7 @@ let three: Machine;
 const ctl = (...args: string[]): Promise<string> => mustCtl(cluster, ...args);
 const deploy = (variables = ''): Promise<string> =>
   one.must(
-    `cd /root; APP_IMAGE=${busyboxImage} SYNC_IMAGE=${image} ${variables} photoncloud-ctl stack deploy shared ${wait} 2>&1`,
+    `cd /root; APP_IMAGE=${busyboxImage} SYNC_IMAGE=${image} MAX_LAG_S=10 ${variables} photoncloud-ctl stack deploy shared ${wait} 2>&1`,
   );
 const inside = async (machine: Machine, service: string, script: string): Promise<string> =>
   (await machine.must(`docker exec ${await containerOf(machine, `shared-${service}`)} sh -ec ${quote(script)}`)).trim();
@@ -46,6 +46,17 @@ const becomes = (machine: Machine, script: string, expected: string): Promise<un
   machine.waitFor(script, async () => (assert.equal(await inApp(machine, script), expected), true));
 const deviceId = (machine: Machine): Promise<string> =>
   inside(machine, 'sync', 'syncthing cli show system | grep myID');
+const problems = async (): Promise<string> => (await cluster.admin.ctl(['problems'])).stdout;
+
+/** Waits until `problems` has a warning of the health check with this text, and returns its line. */
+const warning = (text: string): Promise<string> =>
+  waitFor(text, async () => {
+    const found = await problems();
+    return new RegExp(`.*shared-sync.*health_warning.*${text}.*`).exec(found)?.[0] ?? assert.fail(found);
+  });
+
+const noWarning = (): Promise<unknown> =>
+  waitFor('the end of the warning', async () => (assert.doesNotMatch(await problems(), /health_warning/), true));
 
 /** Waits until a new file has arrived in each direction. */
 async function meet(name: string, machines = [one, two]): Promise<void> {
@@ -68,8 +79,7 @@ before(async () => {
     await machine.must(
       `chmod 755 /usr/bin/syncthing; systemd-run node -e ${quote(resolver)}; nft ${quote(countOutbound)}`,
     );
-    // ldd names the loader only for a program with libraries.
-    await addProgramsImage(machine, ['/usr/bin/syncthing', '/usr/bin/true']);
+    await addProgramsImage(machine, ['/usr/bin/syncthing', '/usr/bin/curl']);
     await machine.must(`docker build --tag ${image} -`, { input: dockerfile });
   });
   await copyTo(one, join(import.meta.dirname, '../../../examples/syncthing/compose.yaml'), '/root/compose.yaml');
@@ -116,10 +126,20 @@ test('after changes on both sides of a cut cable, the newer file wins, and no ch
     await becomes(machine, 'cat note.txt note.sync-conflict-*.txt kept*.txt', 'from node-2\nfrom node-1\nchanged');
     t.diagnostic(await inApp(machine, 'ls'));
   }
-  assert.doesNotMatch((await cluster.admin.ctl(['problems'])).stdout, /conflict/);
 });
 
-test('after a restart and after an update, each instance has its device ID, and pairs again', async () => {
+test('conflicts are a warning, while all instances stay ready and keep replicating', async (t) => {
+  const starts = (): Promise<string[]> =>
+    Promise.all([one, two].map((machine) => machine.must('docker inspect -f {{.State.StartedAt}} $(docker ps -q)')));
+  const earlier = await starts();
+  t.diagnostic(await warning('conflicts: 2'));
+  t.diagnostic(await ctl('why', 'shared-sync'));
+  await meet('conflict');
+  assert.equal((await ctl('stack', 'status', 'shared')).match(/^shared-\w+ +ready +2\/2/gm)?.length, 2);
+  assert.deepEqual(await starts(), earlier);
+});
+
+test('despite the conflicts, a restart and an update succeed, and each instance keeps its ID and pairs again', async () => {
   const state = (): Promise<string[][]> =>
     Promise.all(
       [one, two].map(async (machine) => [await deviceId(machine), await containerOf(machine, 'shared-sync')]),
@@ -138,8 +158,30 @@ test('after a restart and after an update, each instance has its device ID, and 
   }
 });
 
+test('the warning ends when the conflicts are deleted', async () => {
+  await warning('conflicts: 2');
+  await inApp(two, 'rm *.sync-conflict-*');
+  await noWarning();
+});
+
+test('a copy without free space warns that it is behind, until it has caught up', async (t) => {
+  const requireFree = (percent: number): Promise<string> =>
+    inside(
+      two,
+      'sync',
+      `curl -fsS --unix-socket /var/syncthing/api.sock -H 'X-API-Key: only-root-reaches-the-socket' -X PATCH \\
+        -d '{ "minDiskFree": { "value": ${percent}, "unit": "%" } }' http://localhost/rest/config/folders/files`,
+    );
+  await requireFree(100);
+  await inApp(one, 'echo large >large.txt');
+  t.diagnostic(await warning('files behind: 1'));
+  assert.equal(await inApp(two, 'ls large.txt 2>/dev/null || true'), '');
+  await requireFree(1);
+  await becomes(two, 'cat large.txt', 'large');
+  await noWarning();
+});
+
 test('each machine backs up its copy without the key, and a restore on one machine reaches the other', async (t) => {
-  const problems = async (): Promise<string> => (await cluster.admin.ctl(['problems'])).stdout;
   t.diagnostic(
     await waitFor('the problem', async () => /.*no_backup_target.*shared-sync.*/.exec(await problems())?.[0]),
   );
@@ -160,8 +202,9 @@ test('each machine backs up its copy without the key, and a restore on one machi
   t.diagnostic(await ctl('backup', 'restore', '--yes', 'shared-sync/0'));
   for (const machine of [one, two])
     await becomes(machine, 'cat note.txt; ls later.txt 2>/dev/null || true', 'from node-2');
-  // An earlier test has caused the refused call.
-  assert.doesNotMatch(await problems(), /^ +\w+\/shared\S*: (?!call_denied)/m);
+  // An earlier test has caused the refused call, and the restore takes a peer offline for a moment.
+  assert.doesNotMatch(await problems(), /^ +\w+\/shared\S*: (?!call_denied|health_warning)/m);
+  await noWarning();
 });
 
 test('a machine that joins later gets all files', async () => {
@@ -178,6 +221,7 @@ test('a drain moves no data and leaves the copy on the machine, which catches up
   assert.equal(await containerOf(two, 'shared-sync'), '');
   assert.equal(await two.read(`${directoryOf('shared_files')}/note.txt`), 'from node-2\n');
   await meet('drained', [one, three]);
+  await warning('peers offline: 1');
   await ctl('node', 'uncordon', two.name);
   await becomes(two, 'ls met/drained-* | wc -l', '2');
 });
@@ -212,6 +256,9 @@ test('a machine leaves once its copy is released, and the others continue', asyn
   assert.match(stderr, /has the data of shared-app\/2, shared-sync\/2\. Release the data/);
   await ctl('volume', 'release', 'shared-app/2', 'shared-sync/2');
   await ctl('node', 'leave', three.name);
+  await warning('peers offline: 1');
+  await ctl('rollout', 'restart', 'shared-sync', wait);
   await meet('left');
+  await noWarning();
   assert.match(await ctl('stack', 'status', 'shared'), /^shared-sync +ready +2\/2/m);
 });

@@ -135,7 +135,7 @@ export const volumeReasons = {
     { warnings: 'texts' },
     ({ warnings }) => `its health check warns: ${warnings.join('; ')}`,
     ({ service }) =>
-      advise`change that in the app; for PostgreSQL, see docs/guides/postgres-failover.md. For the instances: ${commandFor('explainSubject', { subject: service })}`,
+      advise`fix that in the app; see docs/guides/health-checks.md#warn-without-failing. For the instances: ${commandFor('explainSubject', { subject: service })}`,
   ),
   member_rebuilt: fact({}, () => 'a member starts empty, and clones the primary'),
   // Copies.

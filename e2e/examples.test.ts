@@ -85,7 +85,7 @@ async function deploy(
     profiles: [],
   };
   const variables = new Map([
-    ['PASSWORD', 'a password'],
+    ...['PASSWORD', 'ANNA_PASSWORD', 'BEN_PASSWORD', 'APP_PASSWORD'].map((name) => [name, 'a password'] as const),
     ['SOURCE_COMMIT', 'a'.repeat(40)],
   ]);
   const readFile: typeof readLocal = (path) => {
@@ -112,14 +112,19 @@ async function deploy(
   return messages.filter((message) => !unavoidableNote.test(message));
 }
 
+/** Each service with both a route and data gets this note. */
+const fileServerNote = /^samba-\w+ has a short downtime at each update/;
+
 for (const file of globSync('examples/**/compose.yaml', { cwd: root }))
   test(`${file} deploys without a warning`, async () => {
     const paths = [file, ...globSync(join(dirname(file), 'compose.override.yaml'), { cwd: root })].map((path) =>
       join(root, path),
     );
     const cluster = await startCluster();
-    assert.deepEqual(await deploy(cluster, basename(dirname(file)), paths), []);
-    assert.deepEqual(await deploy(cluster, basename(dirname(file)), paths), []);
+    const warnings = async (): Promise<string[]> =>
+      (await deploy(cluster, basename(dirname(file)), paths)).filter((warning) => !fileServerNote.test(warning));
+    assert.deepEqual(await warnings(), []);
+    assert.deepEqual(await warnings(), []);
   });
 
 type Document = Record<string, unknown>;

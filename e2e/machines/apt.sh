@@ -6,7 +6,7 @@
 set -euo pipefail
 export PATH="$PATH:/usr/sbin:/sbin"
 
-offered=(patroni python3-etcd etcd-server etcd-client curl hello)
+offered=(patroni python3-etcd etcd-server etcd-client curl hello samba)
 
 entrypoints=$(dirname "$(realpath "$0")")/../../src/testing/database-images
 cache=/var/cache/photoncloud-machines

@@ -31,6 +31,7 @@ declare -A file_of=(
 if [[ ${1:-} == all ]]; then
   package_of+=([rabbitmq-server]=rabbitmq-server [amqp-get]=amqp-tools [mosquitto]=mosquitto [mosquitto_sub]=mosquitto-clients)
   package_of+=([s6-svscan]=s6 [php]=php-cli [nginx]=nginx [rclone]=rclone [wat2wasm]=wabt)
+  package_of+=([zbarimg]=zbar-tools)
   package_of+=([mariadb-dump]=mariadb-client [rsync]=rsync [restic]=restic [getfattr]=attr [setfacl]=acl [sqlite3]=sqlite3)
   package_of+=([rpmbuild]=rpm [qemu-aarch64-static]=qemu-user-static [man]=man-db [dpkg-scanpackages]=dpkg-dev)
   package_of+=([apt-ftparchive]=apt-utils [gpg]=gpg [gpg-agent]=gpg-agent [gpgv]=gpgv)

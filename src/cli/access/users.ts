@@ -1,6 +1,9 @@
 // user list|invite|set-roles|disable|delete: manages the users of the dashboard and the API.
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
+import type { Context } from '#cli/core/context.ts';
+import { finishRevocation } from '#cli/output/enforcement.ts';
 import { printResult, printTable, printText } from '#cli/output/result.ts';
+import type { EndedDevices } from '#ops/network/devices.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { userRoles, type RoleBinding } from '#plan/access/principal.ts';
 import { printAuditHint, printLink, printLoginCommand, printRemaining } from './credentials.ts';
@@ -21,11 +24,12 @@ export function addUserCommands(users: Command): void {
     .option('--role <role>', `${roleHelp}; may be repeated`, addRole)
     .option(
       '--reset',
-      'invite an existing or disabled user again; ends its password, passkeys, sessions and personal tokens',
+      'invite an existing or disabled user again; ends its password, passkeys, sessions, personal tokens and devices',
       false,
     )
     .run(async (context, name, { reset, role }) => {
-      printResult(context, await context.ops.inviteUser({ name, reset, roles: role }), (invitation) => {
+      const invited = await context.ops.inviteUser({ name, reset, roles: role });
+      printResult(context, invited, (invitation) => {
         printLink(
           context,
           `${name} is ${describeRoles(invitation.roles)}. Send this link only to ${name}; it works`,
@@ -37,6 +41,7 @@ export function addUserCommands(users: Command): void {
         if (invitation.remaining)
           printRemaining({ ...context, terminal: { ...terminal, out: terminal.err } }, name, invitation.remaining);
       });
+      return finishDevices(context, invited);
     });
   users
     .command('set-roles <name>')
@@ -48,17 +53,25 @@ export function addUserCommands(users: Command): void {
       });
     });
   users.command('disable <name>').run(async (context, name) => {
-    printResult(context, await context.ops.disableUser({ name }), (remaining) => {
+    const disabled = await context.ops.disableUser({ name });
+    printResult(context, disabled, (remaining) => {
       context.terminal.out(`user ${name} disabled; its sessions and personal tokens are revoked\n`);
       printRemaining(context, name, remaining);
       printAuditHint(context, name);
     });
+    return finishDevices(context, disabled);
   });
   users
     .command('delete <name>')
     .run(async (context, name) =>
       printText(context, await context.ops.deleteUser({ name }), () => `user ${name} deleted\n`),
     );
+}
+
+/** Names the VPN devices that have ended with a user, and waits until the nodes drop them. Returns the exit code. */
+function finishDevices(context: Context, ended: EndedDevices): Promise<number> {
+  if (ended.ended_devices) context.terminal.err(`deleted its VPN devices: ${ended.ended_devices.join(', ')}\n`);
+  return finishRevocation(context, [ended]);
 }
 
 function addRole(text: string, before: RoleBinding[] = []): RoleBinding[] {

@@ -452,6 +452,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
     ADDRESS: 'address',
     TYPE: 'type',
     NAME: 'name',
+    OWNER: (r) => r.owner?.user ?? '',
     ENDPOINT: 'endpoint',
     VIA: 'via',
     PUBLIC_KEY: { wide: 'public_key' },

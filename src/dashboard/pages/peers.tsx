@@ -1,38 +1,79 @@
 // The nodes and devices of the WireGuard mesh. A cluster without one shows nothing.
+import { lazy, type ReactNode, Suspense } from 'react';
+import { useCurrentUser, useMay } from '#dashboard/api/current-user.ts';
 import { useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
-import { advise, commandFor, commandLine } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { Section } from '#dashboard/ui/layout.tsx';
+import { Empty, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { Paragraph } from '#dashboard/ui/text.tsx';
+
+const PairDevice = lazy(async () => ({ default: (await import('./pair-device.tsx')).PairDevice }));
+
+/** Returns the action that pairs a device; undefined unless the user may, and the cluster has a mesh for devices. */
+function usePairing(): ReactNode {
+  const [cluster] = useRecords('cluster').data ?? [];
+  if (!useMay('addDevice') || cluster?.network !== 'wireguard') return undefined;
+  return (
+    <Suspense>
+      <PairDevice />
+    </Suspense>
+  );
+}
 
 /** Lists the peers of the WireGuard mesh, if there are any. */
 export function Peers() {
   const { data: peers = [] } = useRecords('peer');
+  const pairing = usePairing();
+  const caller = useCurrentUser().data?.name;
+  // The role that adds devices also deletes those of other users.
+  const isOperator = useMay('addDevice');
+  const mayDelete = ({ owner, type }: RecordOf<'peer'>): boolean =>
+    type === 'device' && (isOperator || owner?.user === caller);
   if (peers.length === 0) return null;
   return (
-    <Section title="WireGuard mesh" note={peers.length}>
+    <Section title="WireGuard mesh" note={peers.length} actions={pairing}>
       <Table
         label="peers"
         rows={peers}
         keyOf={({ address }) => address}
-        textOf={({ address, endpoint, name, type }) => [name, type, address, endpoint].join(' ')}
+        textOf={({ address, endpoint, name, owner, type }) => [name, type, owner?.user, address, endpoint].join(' ')}
         columns={[
           { title: 'Peer', cell: ({ name }) => name },
-          { title: 'Type', cell: ({ type }) => type },
-          { title: 'Address', cell: ({ address }) => address },
+          { title: 'Type', cell: ({ owner, type }) => (owner ? `${type} of ${owner.user}` : type) },
+          { title: 'Address', kind: 'detail', cell: ({ address }) => address },
           {
             title: 'Endpoint',
             kind: 'detail',
             cell: ({ endpoint, via }) => <span className="muted">{endpoint ?? `dials ${via}`}</span>,
           },
-          { title: 'Actions', cell: (peer) => peer.type === 'device' && <DeleteDevice peer={peer} /> },
+          { title: 'Actions', kind: 'actions', cell: (peer) => mayDelete(peer) && <DeleteDevice peer={peer} /> },
         ]}
       />
-      <Paragraph
-        className="muted"
-        {...advise`To add a device, run this on it: ${commandFor('addDevice', { name: 'NAME' })}`}
+    </Section>
+  );
+}
+
+/** Lists the devices of one user, if there are any, or the caller may pair one. */
+export function OwnDevices({ user }: { user: string }) {
+  // A user with roles only for stacks gets no notice of a deleted device.
+  const { data: peers = [] } = useRecords('peer', undefined, { everyMs: 5000 });
+  const devices = peers.filter(({ owner }) => owner?.user === user);
+  const pairing = usePairing();
+  if (devices.length === 0 && !pairing) return null;
+  return (
+    <Section title="VPN devices" note={devices.length || undefined} actions={pairing}>
+      <Table
+        label="devices"
+        rows={devices}
+        keyOf={({ address }) => address}
+        textOf={({ address, name }) => `${name} ${address}`}
+        empty={<Empty title="No devices yet">A paired phone or laptop reaches your private apps by WireGuard.</Empty>}
+        columns={[
+          { title: 'Device', cell: ({ name }) => name },
+          { title: 'Address', kind: 'detail', cell: ({ address }) => address },
+          { title: 'Actions', kind: 'actions', cell: (peer) => <DeleteDevice peer={peer} /> },
+        ]}
       />
     </Section>
   );

@@ -168,7 +168,7 @@ export const operationCommands = {
 
   // Routes and networks
   addDnsCertificate: ['domain cert add', { domains: args, provider: requiredOption('--dns'), file: cliOnly(requiredOption('--credentials')) }],
-  addDevice: ['network peer add', { name: arg }],
+  addDevice: ['network peer add', { name: arg, user: option('--owner') }],
   deleteDnsCertificate: ['domain cert delete', { domain: arg }],
   deleteDevice: ['network peer delete', { name: arg }],
   enableNetwork: ['network enable'],

@@ -6041,6 +6041,19 @@ export interface Peer {
    * Of a device: the `address` of the node that it dials.
    */
   via?: Ip;
+  /**
+   * Of a device: the user that owns it. The device is deleted if that user is disabled, deleted or invited again. Absent: it stays until an operator deletes it.
+   */
+  owner?: {
+    /**
+     * The name of the user.
+     */
+    user: string;
+    /**
+     * The user's `login_id` when the device was added.
+     */
+    login_id: string;
+  };
 }
 /**
  * The most that a stack may use: key `quotas/{stack}`. Only operators of the cluster can write it. With a limit of CPU or memory, each service of the stack needs these `resources`. The other fields replace the stack's default share of a shared pool. Nothing starts beyond it, and what runs stays.

@@ -4,6 +4,7 @@ import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { User } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
+import { type EndedDevices, readDevicesOf } from '#ops/network/devices.ts';
 import {
   boundToInviter,
   describeRoles,
@@ -15,6 +16,7 @@ import {
 } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/principal.ts';
 import { type LoginMethod, methodsOf, stateOf, type UserState } from '#plan/access/users.ts';
+import { deleteEndedDevices } from '#store/access/devices.ts';
 import {
   checkedRoles,
   checkName,
@@ -57,11 +59,11 @@ export interface InviteOptions {
   name: string;
   /** Needed for a new user. Absent: an existing user keeps the roles. */
   roles?: RoleBinding[] | undefined;
-  /** The user exists: ends its password, passkeys, sessions and personal tokens, and enables it. */
+  /** The user exists: ends its password, passkeys, sessions, personal tokens and devices, and enables it. */
   reset?: boolean | undefined;
 }
 
-export interface Invitation extends WithLoginCommand {
+export interface Invitation extends WithLoginCommand, EndedDevices {
   name: string;
   roles: RoleBinding[];
   /** Works once. */
@@ -93,6 +95,7 @@ export async function inviteUser(
   const { creator, tokens } = await lineageOf(context);
   const loginCommandField = await loginCommand(context);
   const inviter = { invited_by: creator, ...(tokens && { invited_with: tokens }) };
+  const devices = reset && (await readDevicesOf(context, name));
   const user = await changeUser(context, name, reset ? 'user_reset' : 'user_invited', (before): User => {
     if (before && !reset)
       throw new PhotonError('already_exists', `there is a user ${name} already`, {
@@ -109,6 +112,7 @@ export async function inviteUser(
       ...inviter,
     };
   });
+  if (reset) await deleteEndedDevices(context, holder.user);
   const remainingField = reset && { remaining: await remainingAccess(context, { user: name, kept: [] }) };
   const { record, secret } = await credentials.create({
     type: 'invitation',
@@ -125,6 +129,7 @@ export async function inviteUser(
     expires_at: record.expires_at ?? '',
     ...loginCommandField,
     ...remainingField,
+    ...devices,
   };
 }
 
@@ -150,13 +155,18 @@ export async function setUserRoles(
 }
 
 /**
- * Disables a user: ends its password, passkeys, sessions and personal tokens. Only a new invitation enables it again.
- * Throws `not_found`, and `conflict` for the last admin.
+ * Disables a user: ends its password, passkeys, sessions, personal tokens and devices. Only a new invitation enables it
+ * again. Throws `not_found`, and `conflict` for the last admin.
  * @role admin, changes
  */
-export async function disableUser(context: CredentialsContext, { name }: { name: string }): Promise<RemainingAccess> {
+export async function disableUser(
+  context: CredentialsContext,
+  { name }: { name: string },
+): Promise<RemainingAccess & EndedDevices> {
+  const devices = await readDevicesOf(context, name);
   await changeUser(context, name, 'user_disabled', (before) => ({ ...requireUser(name, before), disabled: true }));
-  return remainingAccess(context, { user: name, kept: [] });
+  await deleteEndedDevices(context, context.logins.holder.user);
+  return { ...(await remainingAccess(context, { user: name, kept: [] })), ...devices };
 }
 
 /**

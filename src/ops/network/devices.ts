@@ -2,19 +2,24 @@
 import { advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { Peer, User } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { endpointAt, isInRange, wireguardRangeOf } from '#model/network/wireguard.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
-import { listKind, readRecords } from '#ops/store/read.ts';
+import { listKind, readEntries, readRecords } from '#ops/store/read.ts';
 import type { Revocation } from '#model/access/revocation.ts';
+import type { Entry } from '#model/store/entry.ts';
 import { assignAddress, hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { ownedBy } from '#plan/network/wireguard/device-owners.ts';
 
 /** What a device needs for its configuration. */
 export interface AddedDevice {
   name: string;
   address: string;
+  /** It ends with the login of this user. Absent: it stays until it is deleted. */
+  owner?: string;
   /** CIDR of the mesh. */
   range: string;
   /** The node that the device dials, at `HOST:PORT`. */
@@ -26,13 +31,13 @@ export interface AddedDevice {
 }
 
 /**
- * Adds a device to the WireGuard mesh. Throws `unsupported` without a mesh, `invalid_argument`, `already_exists`, and
- * `not_found` if no controller runs on a node.
+ * Adds a device to the WireGuard mesh. It belongs to `user`; by default to the caller, if that is an invited user. Throws
+ * `unsupported` without a mesh, `invalid_argument`, `already_exists`, and `not_found` if no controller runs on a node.
  * @role operator, changes
  */
 export async function addDevice(
   context: OpContext,
-  { name, publicKey }: { name: string; publicKey: string },
+  { name, publicKey, user }: { name: string; publicKey: string; user?: string | undefined },
 ): Promise<AddedDevice> {
   const range = wireguardRangeOf((await readValid(context, 'cluster', [])).record);
   if (range === undefined)
@@ -61,33 +66,54 @@ export async function addDevice(
       throw new PhotonError('not_found', 'no controller runs on a node of the mesh, and a device dials such a node', {
         next: 'Start photoncloud-controller, then run the command again',
       });
+    const owner = await findOwner(context, user);
     const { record } = assignAddress(range, peers, {
       type: 'device',
       name,
       public_key: publicKey,
       via: gateway.address,
+      ...(owner && ownedBy(owner.record)),
     });
     const write = {
       key: keyOf(context.clusterId, 'peer', record.address),
       value: encodeRecord(validated('peer', record)),
       expect: 0,
     };
-    await commitAudited(context, { writes: [write] }, [
-      { action: 'device_added', subject: `peer/${record.address}`, reason: name },
+    const guards = owner ? [{ key: owner.key, modRevision: owner.modRevision }] : [];
+    const reason = owner ? `${name} of ${owner.record.name}` : name;
+    await commitAudited(context, { writes: [write], guards }, [
+      { action: 'device_added', subject: `peer/${record.address}`, reason },
     ]);
     const gatewayInfo = {
       node_id: gateway.name,
       public_key: gateway.public_key,
       endpoint: endpointAt(gateway.endpoint),
     };
-    return { name, address: record.address, range, via: gatewayInfo, dashboards, ingress };
+    const added = { name, address: record.address, range, via: gatewayInfo, dashboards, ingress };
+    return { ...added, ...(owner && { owner: owner.record.name }) };
   });
 }
 
 /**
- * Deletes a device from the WireGuard mesh. It keeps its access until `waitEnforced` confirms the revocation. Throws
- * `not_found`.
- * @role operator, changes
+ * Returns the user with this name, or else the caller; undefined if the caller is no invited user. Throws
+ * `invalid_argument` for a name that no enabled user has.
+ */
+async function findOwner(context: OpContext, name: string | undefined): Promise<Entry<User> | undefined> {
+  const ownerName = name ?? context.operator;
+  const owner = (await readEntries(context, 'user')).find(({ record }) => record.name === ownerName);
+  if (!owner && name === undefined) return undefined;
+  if (owner && !owner.record.disabled) return owner;
+
+  const problem = owner ? `the user ${ownerName} is disabled` : `there is no user ${ownerName}`;
+  throw new PhotonError('invalid_argument', `could not add the device: ${problem}`, {
+    next: advise`See: ${commandFor('listUsers')}`,
+  });
+}
+
+/**
+ * Deletes a device from the WireGuard mesh. Below the role operator, it must be the caller's own. It keeps its access
+ * until `waitEnforced` confirms the revocation. Throws `not_found` and `store_denied`.
+ * @role viewer for stacks, changes
  */
 export async function deleteDevice(
   context: OpContext,
@@ -104,8 +130,28 @@ export async function deleteDevice(
     // A write without a value deletes the record.
     const act = { action: 'device_deleted', subject: `peer/${address}`, reason: name };
     await commitAudited(context, { writes: [{ key: found.key, expect: found.modRevision }] }, [act]);
-    // Only the node that the device dials has its key.
-    const via = peers.find(({ record }) => record.address === found.record.via)?.record.name;
-    return { name, address, revocation: { keys: [found.key], ...(via !== undefined && { nodes: [via] }) } };
+    return { name, address, revocation: revocationOf([found], peers) };
   });
+}
+
+/** The devices that end with the login of a user. Both fields are absent if the user has none. */
+export interface EndedDevices {
+  ended_devices?: string[];
+  /** They keep their access until `waitEnforced` confirms it. */
+  revocation?: Revocation;
+}
+
+/** Reads the devices of a user, for the result of an operation that is about to end the user's login. */
+export async function readDevicesOf(context: OpContext, user: string): Promise<EndedDevices> {
+  const peers = await readEntries(context, 'peer');
+  const devices = peers.filter(({ record }) => record.type === 'device' && record.owner?.user === user);
+  if (devices.length === 0) return {};
+  return { ended_devices: devices.map(({ record }) => record.name), revocation: revocationOf(devices, peers) };
+}
+
+/** Returns the revocation of these devices. Only the node that a device dials has its key. */
+function revocationOf(devices: readonly Entry<Peer>[], peers: readonly Entry<Peer>[]): Revocation {
+  const keys = devices.map(({ key }) => key);
+  const nodes = devices.map((device) => peers.find(({ record }) => record.address === device.record.via)?.record.name);
+  return nodes.every((node) => node !== undefined) ? { keys, nodes: [...new Set(nodes)] } : { keys };
 }

@@ -171,16 +171,27 @@ function mayRead(
 ): boolean {
   const { clusterId } = facts;
   const parsed = parseKey(clusterId, key);
-  const rule = parsed && recordRules[parsed.kind];
+  const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
   if (key.startsWith(secretsPrefix(clusterId)))
     return parsed ? rule?.toRead !== undefined && hasRole(principal, rule.toRead) : hasRole(principal, 'operator');
   if (!isOfViewers(clusterId, key)) return false;
   if (roleIn(principal)) return true;
   if (principal.roles.length === 0) return false;
   if (!parsed) return key === leaderKey(clusterId);
+  if (isOwner(principal, rule, () => recordIn(clusterId, key, value))) return true;
   let fields: Record<string, unknown> | undefined;
   const storedRecord = { ids: parsed.ids, fields: () => (fields ??= parseJsonObject(value)) };
   return rule?.isSeen?.(stackScopeOf(principal, 'viewer', facts), storedRecord) ?? false;
+}
+
+/** Checks whether a record belongs to the user. It is parsed only if its kind has owners. */
+function isOwner(
+  principal: Principal,
+  rule: Pick<RecordRule<AnyRecord>, 'ownerOf'> | undefined,
+  parse: () => AnyRecord | undefined,
+): boolean {
+  const record = rule?.ownerOf && parse();
+  return record !== undefined && rule?.ownerOf?.(record) === principal.name;
 }
 
 function recordIn(clusterId: string, key: string, value: string | undefined): AnyRecord | undefined {
@@ -239,6 +250,7 @@ function writeRefusal(
   const parsed = parseKey(clusterId, key);
   const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
   if (!parsed || !rule || rule.toWrite === 'none') return 'only the controller writes it';
+  if (after === undefined && isOwner(principal, rule, () => recordIn(clusterId, key, before))) return undefined;
 
   // A service there could print the credentials of a DNS provider, and each run counts towards the limits of a CA.
   const [firstId = ''] = Object.values(parsed.ids);

@@ -39,6 +39,8 @@ export interface RecordRule<R> {
   onlyForOperators?(record: R): string | undefined;
   /** Why this user may not write this record, whatever the role is; undefined if the user may. */
   authorRefusal?(principal: Principal, after: R, stored: { before: R | undefined; owners: Owners }): string | undefined;
+  /** The name of the user who may read and delete the record with any role. */
+  ownerOf?(record: R): string | undefined;
   /** Whether a role for these stacks reads the record. */
   isSeen?(scope: StackScope, record: Shown): boolean;
   /** The record without what it says about other stacks. */
@@ -232,7 +234,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   credential: { toWrite: 'none' },
   'login-budget': { toWrite: 'none' },
   oidc: { toRead: 'operator', toWrite: 'admin' },
-  peer: clusterWide,
+  // Only an operator adds a device: it reaches the routes of all stacks, past the firewall of the site.
+  peer: { ownerOf: ({ owner, type }) => (type === 'device' ? owner?.user : undefined) },
   'container-range': clusterWide,
   reboot: clusterWide,
   'node-report': clusterWide,

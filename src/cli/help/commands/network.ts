@@ -134,7 +134,10 @@ export const networkTexts: CommandTexts = {
   'network peer add': {
     summary: 'add a device, and print its WireGuard configuration',
     args: device,
-    examples: { 'Save the configuration for a laptop': 'network peer add laptop > photoncloud.conf' },
+    examples: {
+      'Save the configuration for a laptop': 'network peer add laptop > photoncloud.conf',
+      'Add a device that ends with the user anna': 'network peer add anna-phone --owner anna',
+    },
   },
   'network peer list': {
     summary: 'list the nodes and devices of the WireGuard mesh',

@@ -1,9 +1,10 @@
-// The caller's own password, passkeys, personal tokens and sessions.
+// The caller's own password, passkeys, personal tokens, VPN devices and sessions.
 import { commandLine } from '#model/core/advice.ts';
 import { statusOf } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { describeRoles, useLoginMethods, useCurrentUser } from '#dashboard/api/current-user.ts';
 import { UserLogin } from '#dashboard/pages/login.tsx';
+import { OwnDevices } from '#dashboard/pages/peers.tsx';
 import { Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Command } from '#dashboard/ui/text.tsx';
 import { CreateToken, Credentials } from './credentials.tsx';
@@ -53,6 +54,7 @@ export function Account() {
                   or with --user for your password:
                   <Command text={commandLine('login', { url: location.origin })} />
                 </Credentials>
+                <OwnDevices user={name} />
               </>
             )}
           </Loaded>

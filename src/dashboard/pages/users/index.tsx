@@ -16,7 +16,7 @@ import { roleArguments, RoleFields } from './roles.tsx';
 type User = ResultOf<'listUsers'>[number];
 
 const tones = { active: 'good', invited: 'busy', expired: 'warn', disabled: 'idle' } as const;
-const endsLogin = 'the password, passkeys, sessions and personal tokens end at once';
+const endsLogin = 'the password, passkeys, sessions, personal tokens and VPN devices end at once';
 
 export function Users() {
   const { data: principal } = useCurrentUser();

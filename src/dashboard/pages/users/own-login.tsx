@@ -4,7 +4,6 @@ import { startRegistration } from '@simplewebauthn/browser';
 import { useMutation, useQuery } from '@tanstack/react-query';
 import { Secret, TOTP } from 'otpauth/slim';
 import { useState } from 'react';
-import { encode } from 'uqr';
 import {
   type Account,
   accountPaths,
@@ -15,6 +14,7 @@ import {
 import { deviceSecret, send, sessionKey } from '#dashboard/api/client.ts';
 import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure } from '#dashboard/ui/layout.tsx';
+import { QrCode } from '#dashboard/ui/qr-code.tsx';
 
 interface ChangeProps {
   /** The fragment of the link; absent: the session is the proof. */
@@ -123,6 +123,8 @@ export function PasswordForm({ account, invitation, onDone }: ChangeProps & { ac
       {isNewTotp && (
         <>
           <QrCode
+            label="QR code for your authenticator app"
+            width={220}
             text={new TOTP({
               issuer: `PhotonCloud ${location.hostname.replaceAll(':', '-')}`,
               label: account.name,
@@ -147,23 +149,5 @@ export function PasswordForm({ account, invitation, onDone }: ChangeProps & { ac
         {isSuccess && isUnchanged && 'Saved.'}
       </p>
     </form>
-  );
-}
-
-/** Shows a QR code, black on white in both themes: many scanners can't read the inverse. */
-function QrCode({ text }: { text: string }) {
-  const { data, size } = encode(text, { border: 4 });
-  const squares = data.flatMap((row, y) => row.map((isDark, x) => (isDark ? `M${x} ${y}h1v1h-1z` : '')));
-  return (
-    <svg
-      role="img"
-      aria-label="QR code for your authenticator app"
-      viewBox={`0 0 ${size} ${size}`}
-      width={220}
-      height={220}
-    >
-      <rect width={size} height={size} fill="#fff" />
-      <path d={squares.join('')} fill="#000" shapeRendering="crispEdges" />
-    </svg>
   );
 }

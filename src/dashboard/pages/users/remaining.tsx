@@ -5,7 +5,7 @@ import type { ResultOf } from '#dashboard/api/types.ts';
 import { Notice } from '#dashboard/ui/layout.tsx';
 import { Command } from '#dashboard/ui/text.tsx';
 
-export function hasAny(remaining: ResultOf<'disableUser'>): boolean {
+export function hasAny(remaining: ResultOf<'setUserRoles'>['remaining']): boolean {
   return Object.values(remaining).some(({ length }) => length > 0);
 }
 

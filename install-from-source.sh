@@ -22,6 +22,10 @@ command -v apt-get >/dev/null || refuse 'this system has no apt. See docs/gettin
 arch=$(dpkg --print-architecture)
 [ "$arch" = amd64 ] || [ "$arch" = arm64 ] || refuse "PhotonCloud runs on amd64 and arm64, and this system is for $arch"
 [ "$(id -u)" = 0 ] || refuse "installing a package needs root. Run: sudo $0"
+if [ -d /etc/pve ] && grep -q 0 /proc/sys/net/ipv4/ip_forward; then
+  refuse 'the package brings Docker, which could cut off the guests of Proxmox VE while IP forwarding is off. First run:
+echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; sysctl net.ipv4.ip_forward=1'
+fi
 free_mb=$(awk '/^(MemAvailable|SwapFree):/ { kib += $2 } END { print int(kib * 1024 / 1e6) }' /proc/meminfo)
 [ "$free_mb" -ge 1200 ] || refuse "the build needs 1200 MB of free memory or swap, and this machine has $free_mb MB.
 Add swap, or build on another computer: see \"Get a package\" in docs/getting-started/install.md"

@@ -45,6 +45,10 @@
   arch=$(dpkg --print-architecture)
   [ "$arch" = amd64 ] || [ "$arch" = arm64 ] || fail 2 "PhotonCloud runs on amd64 and arm64, and this system is for $arch"
   [ "$(id -u)" = 0 ] || fail 2 'installing a package needs root. Run this script with sudo'
+  if [ -d /etc/pve ] && grep -q 0 /proc/sys/net/ipv4/ip_forward; then
+    fail 2 'the package brings Docker, which could cut off the guests of Proxmox VE while IP forwarding is off. First run:
+echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; sysctl net.ipv4.ip_forward=1'
+  fi
 
   echo "== Verifying $repository"
   trial=$(mktemp -d)

@@ -1,12 +1,15 @@
 // A node on an imitation of a host of Proxmox VE: Debian with /etc/pve, a package and a command of these names, and two
 // guests on the bridge vmbr0. Docker, iptables and the packets are real. Nothing of Proxmox VE itself runs.
+// The tests build on each other.
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { readRecord } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
+import { copyTo } from '#e2e/machines/packages.ts';
 import { serviceOf } from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;
@@ -18,10 +21,10 @@ const outputOf = async (command: string): Promise<string> => (await host.run(`ph
 const guestsReachEachOther = async (): Promise<boolean> =>
   (await host.run('ip netns exec guest-1 busybox ping -c 3 -W 2 192.0.2.2')).code === 0;
 
-/** Starts Docker as at a boot: with the default policy, and with only the settings of the kernel that files have. */
-const startDockerAnew = (): Promise<string> =>
-  host.must(`systemctl stop docker.socket docker; iptables -P FORWARD ACCEPT; sysctl net.ipv4.ip_forward=0
-    /usr/lib/systemd/systemd-sysctl --prefix=net.ipv4.ip_forward; systemctl start docker`);
+/** Stops Docker, and leaves what a boot leaves: the default policy, and forwarding as the files of sysctl set it. */
+const resetAsAtBoot = (): Promise<string> =>
+  host.must(`systemctl stop docker.socket docker; systemctl reset-failed; iptables -P FORWARD ACCEPT
+    sysctl net.ipv4.ip_forward=0; /usr/lib/systemd/systemd-sysctl --prefix=net.ipv4.ip_forward`);
 
 before(async () => {
   cluster = await installCluster({ name: 'proxmox', machines: [{ roles: 'ingress' }], system: 'debian-13' });
@@ -51,8 +54,20 @@ test('by default, the cluster does not reboot the host', async () => {
   assert.match(stderr, /host of Proxmox VE, whose guests would stop.*reboot = true/s);
 });
 
+test('while forwarding is off, neither an install script nor install starts Docker', async () => {
+  await resetAsAtBoot();
+  for (const script of ['install-from-source.sh', 'src/package/install.sh']) {
+    await copyTo(host, join(import.meta.dirname, '../../..', script), '/srv/install.sh');
+    const { code, stderr } = await host.run('sh /srv/install.sh');
+    assert.equal(code, 2);
+    assert.match(stderr, /cut off the guests of Proxmox VE.*ip_forward=1/s);
+  }
+  assert.match(await outputOf('install --dry-run'), /FAIL +a start of Docker could cut off the guests/);
+  assert.equal(await guestsReachEachOther(), true);
+});
+
 test('install and doctor notice that Docker has cut off the guests, and their advice connects them for good', async () => {
-  await startDockerAnew();
+  await host.must('systemctl start docker');
   assert.equal(await guestsReachEachOther(), false);
   const cutOff = /FORWARD drops the packets of guests.*\n.*do: run: (.*)\. See/;
   const install = await outputOf('install --dry-run');
@@ -64,7 +79,8 @@ test('install and doctor notice that Docker has cut off the guests, and their ad
 
   await host.must(cutOff.exec(doctor)?.[1] ?? assert.fail());
   assert.equal(await guestsReachEachOther(), true);
-  await startDockerAnew();
+  await resetAsAtBoot();
+  await host.must('systemctl start docker');
   assert.equal(await guestsReachEachOther(), true);
   assert.doesNotMatch(await outputOf('install --dry-run'), cutOff);
 });

@@ -78,7 +78,15 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const relay = new AgentRelay(options);
   const keyring = new Keyring({ ...options, known: clusterCache, isTrusted: () => !storeRefusal });
   await keyring.open();
-  const keys = new KeyApi({ ...options, known: clusterCache, isTrusted: () => !storeRefusal, keyring, refusals });
+  const credentials = new Credentials(options);
+  const keys = new KeyApi({
+    ...options,
+    known: clusterCache,
+    isTrusted: () => !storeRefusal,
+    credentials,
+    keyring,
+    refusals,
+  });
   const vault = new Vault({ ...options, keys: keyring });
   const secrets: SecretsApi = new SecretsApi({
     ...options,
@@ -107,7 +115,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     keys,
     refusals,
     vault,
-    credentials: new Credentials(options),
+    credentials,
     machineRoutes: machines.plugin,
   };
   const userApi = await createUserApi({ ...options, ...parts });

@@ -1,4 +1,4 @@
-// Answers operators who rotate, seal and unseal the master key, and controllers that lack it.
+// Answers operators who rotate, seal and unseal the master key, and controllers that lack it. Unseals it at a login.
 // Guarantees: a key leaves this controller only for a client that has proved that it has the cluster's CA. Shares stay
 // in memory. Each request is in the audit log before it has an effect.
 import { X509Certificate } from 'node:crypto';
@@ -15,22 +15,28 @@ import { storeUser } from '#plan/access/access-roles.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import type { Principal } from '#plan/access/principal.ts';
 import {
+  type BoundKey,
   isSealed,
   type KeyAnswer,
   type KeyRequest,
   keysInUse,
+  keysToRecover,
   lostKeys,
   neededKeys,
   startRotation,
 } from '#plan/secrets/master-keys.ts';
 import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/master-key-shares.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
+import { validated } from '#ops/store/change.ts';
+import type { Credentials } from '#store/access/credentials.ts';
 import { isDone, type Write } from '#store/commit.ts';
 import { lostKeyDeletions, readMasterKeys, stolenKeyDeletions } from '#store/secrets/rotation.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { type Keyring, type KeyringOptions, keyTitle, lacksKey, noKey } from './keyring.ts';
+import { bindToTang, recoverFromTang } from './tang.ts';
 
 export interface KeyApiOptions extends KeyringOptions {
+  credentials: Pick<Credentials, 'oidc'>;
   keyring: Keyring;
   refusals: Refusals;
 }
@@ -100,12 +106,38 @@ export class KeyApi {
     }
   }
 
+  /** Returns the keys for `unsealByLogin`; none unless that would unseal this controller. */
+  async recoverableKeys(): Promise<BoundKey[]> {
+    const record = (await readMasterKeys(this.#options))?.record;
+    return record ? keysToRecover(record, this.#options.keyring.reported()) : [];
+  }
+
+  /** Decrypts the sealed keys with tang. Its proxy decides by the user's ID token. Throws `process_failed`. */
+  async unsealByLogin(actor: string, tangUrl: string, idToken: string): Promise<void> {
+    for (const { id, jwe } of await this.recoverableKeys()) {
+      const key = await recoverFromTang(jwe, tangUrl, idToken);
+      if (key.id !== id) throw new PhotonError('process_failed', `the record master-keys has a false copy of ${id}`);
+
+      await this.#commit([], { actor, action: 'master_key_unsealed', subject: keyTitle(id), reason: 'single sign-on' });
+      this.#options.keyring.add(key);
+    }
+  }
+
+  /** Encrypts a key for the tang server of the OIDC settings. Returns undefined if they name none. */
+  async #bind(key: MasterKey): Promise<string | undefined> {
+    const unseal = (await this.#options.credentials.oidc())?.record.unseal;
+    return unseal && bindToTang(key, unseal.tang_url);
+  }
+
   /**
    * Creates a master key, and returns it only as shares. The controller does not keep it: a later `rotate` must rebuild
    * it from the shares, which proves that they work.
    */
   async #split(actor: string, request: KeyRequest): Promise<KeyAnswer> {
     this.#checkRotation((await readMasterKeys(this.#options))?.record, request);
+    // A trial, so that a fault of tang shows before the holders save their shares.
+    await this.#bind(masterKeyOf());
+
     const { id: keyId, key } = masterKeyOf();
     // The library refuses a Buffer.
     const parts = await split(new Uint8Array(key), shareCount, sharesNeeded);
@@ -138,8 +170,8 @@ export class KeyApi {
   }
 
   /**
-   * Begins the rotation to a new master key. A key that was given as shares is sealed: it is never saved on disk.
-   * Repeating the same request changes nothing.
+   * Begins the rotation to a new master key. A key that was given as shares is sealed: it is saved only
+   * encrypted for tang, if at all. Repeating the same request changes nothing.
    */
   async #rotate(actor: string, request: KeyRequest, key: MasterKey): Promise<KeyAnswer> {
     const { authorities, clusterId, keyring } = this.#options;
@@ -157,7 +189,9 @@ export class KeyApi {
       throw new PhotonError('invalid_argument', 'the master key is in shares, and the new one would be on disk', {
         next: advise`For a new key with new shares: ${commandFor('seal')}. To keep it on disk from now on, add --to-disk`,
       });
-    const next = startRotation(record, { id: key.id, isSealed: seals }, lost);
+    const jwe = seals ? await this.#bind(key) : undefined;
+    // tang decides the size of the JWE, and an invalid record would lock all secrets.
+    const next = validated('master-keys', startRotation(record, { id: key.id, isSealed: seals, jwe }, lost));
     const ownKeyDeletionWrites = request.is_lost ? await lostKeyDeletions(this.#options, keysInUse(next)) : [];
     // First, so that the rotation continues after a restart.
     if (!seals) await authorities.masterKeys.save(key);

@@ -21,6 +21,7 @@ import {
   type OwnKeys,
   planKeys,
   reportedKeys,
+  sealedDetails,
 } from '#plan/secrets/master-keys.ts';
 import type { ClusterPorts, Guard, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -237,11 +238,13 @@ export const noKey = (): PhotonError =>
   });
 
 export function lacksKey(record: MasterKeys, key: string): PhotonError {
-  return isSealed(record, key)
-    ? new PhotonError('invalid_config', sentenceOf(reasonOf('sealed', { key })), {
-        next: nextStep('sealed', {}, { key }),
-      })
-    : new PhotonError('invalid_config', `this controller lacks the master key ${key}`, {
-        next: advise`See: ${commandFor('clusterStatus')}`,
-      });
+  if (!isSealed(record, key))
+    return new PhotonError('invalid_config', `this controller lacks the master key ${key}`, {
+      next: advise`See: ${commandFor('clusterStatus')}`,
+    });
+
+  const details = sealedDetails(record, key);
+  return new PhotonError('invalid_config', sentenceOf(reasonOf('sealed', details)), {
+    next: nextStep('sealed', {}, details),
+  });
 }

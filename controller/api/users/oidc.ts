@@ -1,5 +1,5 @@
 // Logs users in at the cluster's OpenID Connect provider: browsers by the code flow with PKCE, the CLI by the device
-// flow.
+// flow. If the cluster is sealed and has a tang server, an admin's login unseals it.
 // Guarantees: each step may reach another controller. The provider's tokens are read once and never stored. An ID
 // token counts only with the provider's signature. Each of its responses is bounded in size and time.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
@@ -12,20 +12,36 @@ import {
   type OidcLogin,
 } from '#api/user-protocol.ts';
 import { advise, commandFor } from '#model/core/advice.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { oidcSecret } from '#model/secrets/secrets.ts';
 import type { Holder, StoredProvider } from '#plan/access/credentials.ts';
 import { admitClaims, groupsClaimOf } from '#plan/access/oidc.ts';
+import { hasRole } from '#plan/access/principal.ts';
 import { exchange } from '#platform/net/http-request.ts';
 import { outsideRequestTo } from '#registry/client.ts';
+import type { KeyApi } from '#controller/secrets/key-api.ts';
 import { originOf } from './browser.ts';
 import { type LoginOptions, startSession, textIn } from './logins.ts';
+
+export interface OidcOptions extends LoginOptions {
+  keys: Pick<KeyApi, 'recoverableKeys' | 'unsealByLogin'>;
+}
+
+/** As what the cluster logs users in at the provider. */
+interface Client {
+  id: string;
+  /** A public client has none. */
+  secret?: string;
+  /** Set if a login with this client unseals the cluster. */
+  tangUrl?: string;
+}
 
 interface Provider {
   library: typeof Library;
   config: Library.Configuration;
   settings: StoredProvider;
   scope: string;
+  client: Client;
 }
 
 type Tokens = Library.TokenEndpointResponse & Library.TokenEndpointResponseHelpers;
@@ -35,7 +51,7 @@ const freshMs = 60_000;
 const bounds = { timeoutMs: 10_000, maxAnswerBytes: 512 * 1024 };
 
 /** Adds the routes of a login with OIDC, for browsers and for the device flow. */
-export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void {
+export function addOidcRoutes(app: FastifyInstance, options: OidcOptions): void {
   const oidc = new OidcLogins(options);
   const open = { onRequest: options.callers.admitStranger };
   app.post(loginPaths.oidc, open, async (request, reply) => void (await reply.send(await oidc.begin(request))));
@@ -57,10 +73,10 @@ export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void
 }
 
 class OidcLogins {
-  readonly #options: LoginOptions;
+  readonly #options: OidcOptions;
   #known: { of: string; untilMs: number; provider: Promise<Provider> } | undefined;
 
-  constructor(options: LoginOptions) {
+  constructor(options: OidcOptions) {
     this.#options = options;
   }
 
@@ -101,7 +117,7 @@ class OidcLogins {
     const tokens = await this.#ask(request, () =>
       provider.library.authorizationCodeGrant(provider.config, url, { pkceCodeVerifier, expectedState, expectedNonce }),
     );
-    return startSession(this.#options, reply, { ...(await this.#holder(request, provider, tokens)), name: 'oidc' });
+    return startSession(this.#options, reply, { ...(await this.#admit(request, provider, tokens)), name: 'oidc' });
   }
 
   /** Starts the device flow at the provider, and returns the code and the URL to show to the user. */
@@ -140,13 +156,37 @@ class OidcLogins {
         }),
     );
     if (typeof tokens === 'string') return { waiting: tokens };
-    const holder = await this.#holder(request, provider, tokens);
+    const holder = await this.#admit(request, provider, tokens);
     const { record, secret } = await this.#options.credentials.create({
       type: 'session',
       ...holder,
       name: 'oidc, for the CLI',
     });
     return { token: secret, expires_at: record.expires_at ?? '' };
+  }
+
+  /**
+   * Returns the user that gets a session. A login with the client for unsealing counts only if it unseals the cluster,
+   * so that its success means just that.
+   */
+  async #admit(request: FastifyRequest, provider: Provider, tokens: Tokens): Promise<Holder> {
+    const { callers, keys } = this.#options;
+    const holder = await this.#holder(request, provider, tokens);
+    const { tangUrl } = provider.client;
+    if (tangUrl === undefined) return holder;
+
+    const { roles, user } = holder;
+    if (!hasRole({ name: user, roles }, 'admin'))
+      throw callers.refusal(request, 'sealed', 'the cluster is sealed', 'Ask an admin to log in first', user);
+
+    try {
+      await keys.unsealByLogin(user, tangUrl, tokens.id_token ?? '');
+    } catch (thrown) {
+      const message = `could not unseal the cluster: ${asPhotonError(thrown).message}`;
+      const next = advise`Check tang and its proxy, and log in again. Or give three shares: ${commandFor('unsealKey')}`;
+      throw callers.refusal(request, 'unseal', message, next, user);
+    }
+    return holder;
   }
 
   /** Returns the user of these tokens. Some providers put groups into the ID token, others only into the user info. */
@@ -185,41 +225,48 @@ class OidcLogins {
   }
 
   /**
-   * Returns the cluster's OIDC provider. Its discovery is cached for a while, unless the settings or the secret change.
+   * Returns the cluster's OIDC provider. Its discovery is cached for a while, unless the settings or the client change.
    */
   async #provider(): Promise<Provider> {
-    const { clock, credentials, vault } = this.#options;
+    const { clock, credentials } = this.#options;
     const settings = await credentials.oidc();
     if (!settings)
       throw new PhotonError('not_found', 'this cluster has no OIDC provider', {
         next: 'Log in with an API token, or with a link',
       });
-    const version = await vault.current(oidcSecret);
-    // A public client has none.
-    const secret =
-      version === undefined ? undefined : (await vault.value({ ...oidcSecret, version })).toString().trim();
-    const cacheKey = JSON.stringify([settings.record, settings.createRevision, version]);
+    const client = await this.#client(settings);
+    const cacheKey = JSON.stringify([settings.record, settings.createRevision, client]);
     if (this.#known?.of === cacheKey && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
-    const provider = discover(settings, secret);
+    const provider = discover(settings, client);
     this.#known = { of: cacheKey, untilMs: clock.monotonic() + freshMs, provider };
     provider.catch(() => (this.#known = undefined));
     return provider;
   }
+
+  /** Returns the client for a login now. While the cluster is sealed, the secret of the usual one can't be read. */
+  async #client({ record: { client_id: id, unseal } }: StoredProvider): Promise<Client> {
+    const { keys, vault } = this.#options;
+    if (unseal && (await keys.recoverableKeys()).length > 0) return { id: unseal.client_id, tangUrl: unseal.tang_url };
+
+    const version = await vault.current(oidcSecret);
+    if (version === undefined) return { id };
+    return { id, secret: (await vault.value({ ...oidcSecret, version })).toString().trim() };
+  }
 }
 
 /** Fetches the configuration of an OIDC provider. */
-async function discover(settings: StoredProvider, secret: string | undefined): Promise<Provider> {
+async function discover(settings: StoredProvider, client: Client): Promise<Provider> {
   const library = await import('openid-client');
-  const { client_id: client, issuer, scopes = ['email', 'groups'] } = settings.record;
+  const { issuer, scopes = ['email', 'groups'] } = settings.record;
   // The schema allows plaintext only within this machine.
   const transport = issuer.startsWith('http:') ? [library.allowInsecureRequests] : [];
-  const authentication = secret === undefined ? library.None() : library.ClientSecretBasic(secret);
+  const authentication = client.secret === undefined ? library.None() : library.ClientSecretBasic(client.secret);
   try {
-    const config = await library.discovery(new URL(issuer), client, undefined, authentication, {
+    const config = await library.discovery(new URL(issuer), client.id, undefined, authentication, {
       execute: [...transport, library.enableNonRepudiationChecks],
       [library.customFetch]: fetchBounded,
     });
-    return { library, config, settings, scope: ['openid', ...scopes].join(' ') };
+    return { library, config, settings, client, scope: ['openid', ...scopes].join(' ') };
   } catch (thrown) {
     throw unreachable(thrown);
   }

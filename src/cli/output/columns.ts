@@ -11,6 +11,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { workOf } from '#plan/databases/change.ts';
 import { statedAccessOf } from '#plan/network/policies/access-policy.ts';
 import { tokenState } from '#plan/nodes/join-admission.ts';
+import { isBound } from '#plan/secrets/master-keys.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { age } from '#model/core/duration.ts';
 import type { Problem } from '#model/core/problem.ts';
@@ -388,6 +389,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   'master-keys': {
     CURRENT: 'current',
     KEPT: (r) => (r.sealed?.includes(r.current) ? 'in shares' : 'on disk'),
+    TANG: (r) => (isBound(r, r.current) ? 'yes' : 'no'),
     NEXT: (r) => r.next ?? '-',
     PREVIOUS: (r) => r.previous ?? '-',
   },

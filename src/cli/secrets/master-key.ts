@@ -51,7 +51,10 @@ export function addSealCommands(cluster: Command, stdin: () => Promise<Uint8Arra
   cluster.command('unseal').run((context) => unseal(context, stdin));
 }
 
-async function rotate(context: Context, input: InputOf<'rotateKey'>): Promise<{ key_id: string }> {
+async function rotate(
+  context: Context,
+  input: InputOf<'rotateKey'>,
+): Promise<{ key_id: string; unseals_by_login: boolean }> {
   const result = await follow(context.ops.rotateKey(input), ({ step }) => context.terminal.err(`${visible(step)}\n`));
   if (input.is_stolen) context.terminal.err(afterTheft);
   return result;
@@ -68,10 +71,11 @@ async function seal(context: Context, isLost: boolean, isStolen: boolean): Promi
   terminal.err('\nKeep previous shares until this command has ended.\n');
   if (terminal.ask && (await terminal.ask('Type yes when the shares are saved: ')).trim() !== 'yes')
     throw new PhotonError('aborted', 'nothing was changed, and these shares are void');
-  await rotate(context, { shares: result.shares, is_lost: isLost, is_stolen: isStolen });
-  terminal.err(
-    `The master key is on no disk. Each time that all controllers have stopped: ${commandLine('unsealKey')}\n${backupFollows}`,
-  );
+  const rotated = await rotate(context, { shares: result.shares, is_lost: isLost, is_stolen: isStolen });
+  const state = rotated.unseals_by_login
+    ? 'The master key is stored only encrypted for tang. Each time that all controllers have stopped, log in with single sign-on as an admin, or run'
+    : 'The master key is on no disk. Each time that all controllers have stopped';
+  terminal.err(`${state}: ${commandLine('unsealKey')}\n${backupFollows}`);
 }
 
 /** Asks for shares of the master key until the cluster is unsealed or the input ends, and returns the exit code. */

@@ -4840,7 +4840,7 @@ export interface LoginBudget {
   full_at: Timestamp;
 }
 /**
- * Ids and states of the keys that encrypt secrets: key `master-keys`. Never a key itself.
+ * Ids and states of the keys that encrypt secrets: key `master-keys`. Never a key in plaintext.
  */
 export interface MasterKeys {
   /**
@@ -4861,6 +4861,23 @@ export interface MasterKeys {
    * @maxItems 3
    */
   sealed?: MasterKeyId[];
+  /**
+   * Those of the sealed keys that an admin's login can unseal.
+   *
+   * @maxItems 3
+   *
+   * Items: A key that clevis has encrypted.
+   */
+  bound?: {
+    /**
+     * Id of the key.
+     */
+    id: MasterKeyId;
+    /**
+     * The encrypted key. Decrypting it needs the tang server.
+     */
+    jwe: string;
+  }[];
   /**
    * The last replaced keys, which controllers delete.
    *
@@ -5856,6 +5873,19 @@ export interface OidcSettings {
      */
     stack?: DnsLabel;
   }[];
+  /**
+   * Lets an admin's login unseal the cluster. It applies from the next `cluster seal`.
+   */
+  unseal?: {
+    /**
+     * URL of the proxy in front of tang, with `https`, and without a slash at the end.
+     */
+    tang_url: string;
+    /**
+     * A public client at the provider, which all logins use while the cluster is sealed. The proxy accepts only its ID tokens.
+     */
+    client_id: string;
+  };
 }
 /**
  * What an agent reports about an order: key `reports/{node_id}/orders/{order_id}`. The controller copies it into the order, and deletes it after the order.

@@ -31,12 +31,13 @@ export const secretReasons = {
     { signals: 'texts' },
     ({ signals }) => `got ${signals.join(' and ')} for new versions of its secrets`,
   ),
-  // The master key.
+  // The master key. `method`: `sso` if an admin's login can unseal it.
   sealed: row(
-    { key: 'text' },
+    { key: 'text', method: 'text?' },
     ({ key }) =>
       `the cluster is sealed: no controller has the master key ${key}. Apps continue; changes of secrets wait, as do instances whose node lacks their secrets`,
-    advise`give three shares: ${commandFor('unsealKey')}`,
+    (_, { method }) =>
+      advise`${method === 'sso' ? 'log in with single sign-on as an admin, or ' : ''}give three shares: ${commandFor('unsealKey')}`,
     'critical',
   ),
   master_key_lost: row(

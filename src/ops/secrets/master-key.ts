@@ -4,7 +4,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
-import { type KeyAnswer, type KeyRequest, rotationStep } from '#plan/secrets/master-keys.ts';
+import { isBound, type KeyAnswer, type KeyRequest, rotationStep } from '#plan/secrets/master-keys.ts';
 import { parseShare } from '#plan/secrets/master-key-shares.ts';
 
 export interface KeysContext extends OpContext {
@@ -33,14 +33,14 @@ export async function splitNewKey(
 /**
  * Replaces the master key: by the key of `shares`, which no controller saves, or else by a new one on disk. Yields each
  * step, and returns when no live controller has the previous key. With `is_stolen`, it then replaces the cluster's own
- * keys.
+ * keys. `unseals_by_login`: the key is also encrypted for the tang server of the OIDC settings.
  * Throws `invalid_argument`, `conflict` if another rotation replaces this one, and `timeout`.
  * @role operator, changes, secret
  */
 export async function* rotateKey(
   context: KeysContext,
   { is_stolen: isStolen, ...input }: Omit<KeyRequest, 'action'> & { is_stolen?: boolean },
-): AsyncGenerator<{ step: string }, { key_id: string }> {
+): AsyncGenerator<{ step: string }, { key_id: string; unseals_by_login: boolean }> {
   const { clock, signal } = context;
   const { key_id: id = '' } = await context.askAboutKey({ ...input, action: 'rotate' });
   const untilMs = clock.monotonic() + patienceMs;
@@ -53,7 +53,7 @@ export async function* rotateKey(
     const step = rotationStep(record, id, await readRecords(context, 'controller'));
     if (step === undefined) {
       if (isStolen) await context.askAboutKey({ action: 'replace-own' });
-      return { key_id: id };
+      return { key_id: id, unseals_by_login: isBound(record, id) };
     }
     if (clock.monotonic() > untilMs)
       throw new PhotonError('timeout', `timed out while ${step}; the rotation continues`, {

@@ -1,7 +1,7 @@
 // Decides the life of the master key: which controller needs which key, the steps of a rotation, and what the operator
 // must know. Pure.
 // Guarantees: a key encrypts only after all live controllers have it. A controller deletes only keys that the record
-// lists as retired, and only if it has the current one. A sealed key is never saved.
+// lists as retired, and only if it has the current one. A sealed key is never saved in plaintext.
 import type { Controller, MasterKeys } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 
@@ -45,6 +45,25 @@ const maxRetired = 32;
 export const keysInUse = ({ current, previous }: MasterKeys): string[] => [current, previous ?? []].flat();
 export const neededKeys = (record: MasterKeys): string[] => [keysInUse(record), record.next ?? []].flat();
 export const isSealed = ({ sealed = [] }: MasterKeys, id: string): boolean => sealed.includes(id);
+/** Checks whether the record has a copy of this key that tang can decrypt. */
+export const isBound = ({ bound = [] }: MasterKeys, id: string): boolean => bound.some((key) => key.id === id);
+
+export type BoundKey = NonNullable<MasterKeys['bound']>[number];
+
+/**
+ * Returns the keys that a login must get from tang to unseal a controller. Returns none if the controller is not
+ * sealed, or if it would still need shares.
+ */
+export function keysToRecover(record: MasterKeys, own: readonly string[]): BoundKey[] {
+  const lacking = keysInUse(record).filter((id) => isSealed(record, id) && !own.includes(id));
+  const bound = (record.bound ?? []).filter(({ id }) => lacking.includes(id));
+  return bound.length === lacking.length ? bound : [];
+}
+
+/** Returns the details of the reason `sealed`. */
+export function sealedDetails(record: MasterKeys, key: string): { key: string; method?: string } {
+  return isBound(record, key) ? { key, method: 'sso' } : { key };
+}
 
 const holds = ({ master_key_ids: ids }: Controller, id: string): boolean => ids.includes(id);
 const nameOf = ({ controller_id: id, name = id }: Controller): string => name;
@@ -95,14 +114,20 @@ export function planKeys(
 
 /** Returns the record with these keys. It keeps the seals of those still needed, and adds `retiring` to the retired. */
 function recordWithKeys(
-  { retired: before = [], sealed: all = [] }: Partial<MasterKeys>,
+  { retired: before = [], sealed: all = [], bound: allBound = [] }: Partial<MasterKeys>,
   { current, next, previous }: { current: string; next?: string | undefined; previous?: string | undefined },
   retiring?: string,
 ): MasterKeys {
   const keys = { current, ...(next !== undefined && { next }), ...(previous !== undefined && { previous }) };
   const sealed = all.filter((id) => neededKeys(keys).includes(id));
+  const bound = allBound.filter(({ id }) => sealed.includes(id));
   const retired = [before, retiring ?? []].flat().slice(-maxRetired);
-  return { ...keys, ...(sealed.length > 0 && { sealed }), ...(retired.length > 0 && { retired }) };
+  return {
+    ...keys,
+    ...(sealed.length > 0 && { sealed }),
+    ...(bound.length > 0 && { bound }),
+    ...(retired.length > 0 && { retired }),
+  };
 }
 
 /** Returns the keys in use that neither this controller nor a live one has. */
@@ -118,10 +143,12 @@ export function lostKeys(record: MasterKeys, own: readonly string[], controllers
  */
 export function startRotation(
   record: MasterKeys | undefined,
-  key: { id: string; isSealed: boolean },
+  key: { id: string; isSealed: boolean; jwe?: string | undefined },
   lost: readonly string[],
 ): MasterKeys {
-  const before = { ...record, sealed: [record?.sealed ?? [], key.isSealed ? key.id : []].flat() };
+  const sealed = [record?.sealed ?? [], key.isSealed ? key.id : []].flat();
+  const bound = [record?.bound ?? [], key.jwe === undefined ? [] : { id: key.id, jwe: key.jwe }].flat();
+  const before = { ...record, sealed, bound };
   if (record && lost.length === 0) return recordWithKeys(before, { ...record, next: key.id }, record.next);
   const previous = record && keysInUse(record).find((id) => !lost.includes(id));
   return recordWithKeys(before, { current: key.id, previous }, record?.next);
@@ -140,7 +167,7 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
     if (key === record.next) return [reasonOf('key_rotation_interrupted', { key })];
     return [
       isSealed(record, key)
-        ? reasonOf('sealed', { key })
+        ? reasonOf('sealed', sealedDetails(record, key))
         : reasonOf('master_key_lost', { controllers: lacking.map(nameOf), key }),
     ];
   });

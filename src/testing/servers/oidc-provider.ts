@@ -1,26 +1,49 @@
-// The package oidc-provider with one client, `cluster`, and a user that fills in its forms.
+// The package oidc-provider with the client `cluster`, and a user that fills in its forms.
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { Provider } from 'oidc-provider';
+import { type ClientMetadata, Provider } from 'oidc-provider';
 
 /** The claims of a user. */
 export type Account = Record<string, unknown>;
 export type OidcProvider = Awaited<ReturnType<typeof startOidcProvider>>;
 
+interface ProviderOptions {
+  /** Serves HTTPS at this address. By default it serves HTTP on the loopback. */
+  tls?: { host: string; cert: string; key: string };
+  /** Ids of further clients, which have no secret. With any, ID tokens have all claims. */
+  publicClients?: readonly string[];
+  /** An account whose ID tokens expire after a second. */
+  expiringAccount?: string;
+}
+
 /** The caller must call `close`. */
-export async function startOidcProvider(accounts: Record<string, Account>, callback: string) {
-  const server = createServer().listen(0, '127.0.0.1');
+export async function startOidcProvider(
+  accounts: Record<string, Account>,
+  callback: string,
+  { tls, publicClients = [], expiringAccount }: ProviderOptions = {},
+) {
+  const host = tls?.host ?? '127.0.0.1';
+  const server = (tls ? createSecureServer(tls) : createServer()).listen(0, host);
   await once(server, 'listening');
-  const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const issuer = `${tls ? 'https' : 'http'}://${host}:${(server.address() as AddressInfo).port}`;
   const clientSecret = 'the secret of the client';
   const grants = ['authorization_code', 'urn:ietf:params:oauth:grant-type:device_code'];
+  const flows = { redirect_uris: [callback], grant_types: grants };
+  const others = publicClients.map(
+    (id): ClientMetadata => ({ client_id: id, token_endpoint_auth_method: 'none', ...flows }),
+  );
   const provider = new Provider(issuer, {
-    clients: [{ client_id: 'cluster', client_secret: clientSecret, redirect_uris: [callback], grant_types: grants }],
+    clients: [{ client_id: 'cluster', client_secret: clientSecret, ...flows }, ...others],
+    conformIdTokenClaims: others.length === 0,
     claims: { email: ['email', 'email_verified'], groups: ['groups'] },
     features: { deviceFlow: { enabled: true } },
     pkce: { required: () => true },
-    ttl: { AuthorizationCode: 3600 },
+    ttl: {
+      AuthorizationCode: 3600,
+      IdToken: (context) => (context.oidc.account?.accountId === expiringAccount ? 1 : 3600),
+    },
     findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, ...accounts[sub] }) }),
   });
   const handle = provider.callback();

@@ -43,7 +43,7 @@ export const clusterTexts: CommandTexts = {
   },
   'cluster seal': {
     summary: 'keep the master key off all disks',
-    text: 'Replace the master key by one that is on no disk, and print its shares. After a restart of the controllers, secrets then need `cluster unseal`.',
+    text: 'Replace the master key by one that is on no disk, and print its shares. After a restart of the controllers, secrets then need `cluster unseal`, or the login of an admin if the OIDC settings have `unseal`.',
     examples: { 'Seal the cluster': 'cluster seal' },
     guides: ['master-key'],
   },

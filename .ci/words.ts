@@ -95,5 +95,7 @@ function proseOf(file: string, line: string): string {
 function namesOf(file: string, line: string): string[] {
   if (!/\.(ts|json)$/.test(file)) return [];
   const prose = proseOf(file, line).split('\n');
-  return prose.reduce((rest, text) => rest.replace(text, ''), line).match(/\w+/g) ?? [];
+  const names = prose.reduce((rest, text) => rest.replace(text, ''), line).match(/\w+/g) ?? [];
+  // A setting of systemd.
+  return names.filter((name) => name !== 'WantedBy');
 }

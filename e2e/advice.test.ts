@@ -80,6 +80,7 @@ const inTerminal: CommandName[] = [
   'explainTopic',
   'init',
   'install',
+  'mountPool',
   'reconnect',
   'removeControlPlane',
   'replaceNode',

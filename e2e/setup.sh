@@ -6,7 +6,7 @@
 # debootstrap builds the root file system of booted machines.
 # `all` also installs the servers that only `make test-real` puts into images, and the tools that check packages.
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
-# `vm` installs only what `make test-vm` adds: qemu, and the tools for its disks and for bundles of RAUC.
+# `vm` installs only what `make test-vm` adds: qemu, swtpm, and the tools for its disks and for bundles of RAUC.
 # `package` installs only the tools of `make package`.
 # `sign` installs only the tools of src/package/sign-release.sh.
 # `check` installs only shellcheck, for `make check`.
@@ -57,7 +57,7 @@ if [[ ${1:-} == check ]]; then
 fi
 if [[ ${1:-} == vm ]]; then
   package_of=([qemu-system-x86_64]=qemu-system-x86 [qemu-img]=qemu-utils [mkfs.ext4]=e2fsprogs [rauc]=rauc [mksquashfs]=squashfs-tools)
-  package_of+=([grub-mkimage]=grub-common [openssl]=openssl)
+  package_of+=([grub-mkimage]=grub-common [openssl]=openssl [swtpm]=swtpm)
   file_of=([grub-pc-bin]=/usr/lib/grub/i386-pc/boot.img)
 fi
 if [[ ${1:-} == list ]]; then

@@ -6,9 +6,11 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, mkdir, open, readFile, readlink, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { harmlessFiles, parseAccess } from '#plan/grants/host-access.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { poolOfPath } from '#model/volumes/pool-paths.ts';
 import { type Directory, isSystemDirectory, mayFollow } from '#plan/grants/symlinks.ts';
 import { mayCreate } from '#plan/grants/new-directories.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
@@ -160,8 +162,13 @@ export async function checkMounted(asked: Pick<PathUse, 'field' | 'path'>): Prom
 }
 
 function mountMissing({ field, path }: Pick<PathUse, 'field' | 'path'>, point: string): PhotonError {
+  const pool = poolOfPath(point);
+  const next =
+    pool === undefined
+      ? `Mount it on the node: mount ${point}. The agent then starts the app. If the mount is obsolete, remove it from /etc/fstab, or remove its unit`
+      : advise`Connect the missing disk of the pool. The agent then starts the app. To see which one it is, or to unlock it, run as root on the node: ${commandFor('mountPool', { name: pool })}`;
   return new PhotonError('mount_missing', `${field}: ${path} is on ${point}, which is not mounted`, {
-    next: `Mount it on the node: mount ${point}. The agent then starts the app. If the mount is obsolete, remove it from /etc/fstab, or remove its unit`,
+    next,
     facts: { path: point },
   });
 }

@@ -5,6 +5,7 @@
 #   kernel  qemu loads the kernel, and exits at a reboot. A second network interface and two more disks are for a nested
 #     machine: vda is a
 #           new root file system, vdb is empty
+#   tpm     the same, with a TPM of swtpm, whose state stays in DISK/tpm
 #   slots   GRUB boots one of two RAUC slots, and does so again at a reboot. vda to vdd are the disks of slots.sh
 set -euo pipefail
 disk=$1 base=$2 name=$3 client=$4 start=$5
@@ -43,6 +44,12 @@ if [[ $start == slots ]]; then
 else
   drives=(-no-reboot -kernel "$base/kernel" -append "${options[*]}"
     -drive "file=$base/disk,format=raw,readonly=on,if=virtio" -drive 'file=spare,format=raw,if=virtio')
+fi
+
+if [[ $start == tpm ]]; then
+  mkdir -p tpm
+  swtpm socket --tpm2 --tpmstate "dir=$PWD/tpm" --ctrl type=unixio,path=tpm.sock --terminate --daemon
+  drives+=(-chardev 'socket,id=tpm,path=tpm.sock' -tpmdev 'emulator,id=tpm,chardev=tpm' -device 'tpm-tis,tpmdev=tpm')
 fi
 
 # The clock counts instructions, so no timeout in the machine depends on the load of this one. It falls behind the real

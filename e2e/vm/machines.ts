@@ -24,10 +24,14 @@ export async function findBase(): Promise<string> {
   return (await building).stdout.trim();
 }
 
-/** Boots a new virtual machine on a new network. `name`: of the kept logs. */
-export async function bootVirtualMachine(name: string, hostname: string): Promise<Site<[string]>> {
+/** Boots a new virtual machine on a new network. `name`: of the kept logs. `start`: as boot.sh describes it. */
+export async function bootVirtualMachine(
+  name: string,
+  hostname: string,
+  start: 'kernel' | 'tpm' = 'kernel',
+): Promise<Site<[string]>> {
   const base = await findBase();
-  return bootMachines(name, [hostname], system, (hardware) => new VirtualMachine(hardware, base, 'kernel'));
+  return bootMachines(name, [hostname], system, (hardware) => new VirtualMachine(hardware, base, start));
 }
 
 /**
@@ -49,7 +53,7 @@ class VirtualMachine extends Machine {
   readonly #start: string;
 
   /** `start`: as boot.sh describes it. */
-  constructor(hardware: Hardware, base: string, start: 'kernel' | 'slots') {
+  constructor(hardware: Hardware, base: string, start: 'kernel' | 'tpm' | 'slots') {
     super(hardware);
     this.#base = base;
     this.#start = start;

@@ -88,6 +88,7 @@ import { addDnsCertificateCommands } from '#cli/ingress/dns-certificates.ts';
 import { addTlsCommands } from '#cli/ingress/tls.ts';
 import { addTopCommand } from '#cli/explain/top/index.ts';
 import { addUpgradeCommand } from '#cli/install/upgrade.ts';
+import { addPoolCommands } from '#cli/volumes/pool.ts';
 import { addVolumeCommands } from '#cli/volumes/volume.ts';
 import { addWhyCommand } from '#cli/explain/why.ts';
 import { addControlPlaneCommands } from '#cli/install/control-plane.ts';
@@ -395,6 +396,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const { args, become, env } = host;
   addNodeCommands(node, env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
   addInstallCommands(program, node, installHost);
+  addPoolCommands(program, node, installHost);
 
   const network = program.command('network');
   addNetworkCommands(network);

@@ -57,7 +57,7 @@ Priority: optional
 Installed-Size: ${Number.parseInt(await runProgram('du', ['-sk', tree]))}
 Depends: libc6 (>= 2.34), libstdc++6, ${dependencies.map(({ deb }) => deb).join(', ')}
 Recommends: docker.io | docker-ce | moby-engine | podman, docker-buildx | docker-buildx-plugin | moby-buildx, caddy, keepalived, git, openssh-client, rsync, restic, rclone, sqlite3, iputils-ping, bsdutils, conntrack
-Suggests: wireguard-tools, clevis
+Suggests: wireguard-tools, clevis, mergerfs, attr
 ${formatField}: ${release.format}
 Description: ${summary}
  ${description}

@@ -1,11 +1,11 @@
-// A file system in a loop file, which a test can freeze as a disk hangs. Needs root.
+// A file system in a loop file, which a test can freeze as a disk hangs, and empty loop devices. Needs root.
 // Guarantees: it is mounted in a namespace of its own, and is thawed when the test process ends.
 // Callers must: call `remove`.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readFile, rm } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { ownDirectory } from './owned.ts';
 
@@ -37,6 +37,33 @@ export async function createDisk(): Promise<Disk> {
     path: `/proc/${child.pid}/root${dir}/root`,
     freeze: () => fsfreeze('--freeze'),
     thaw: () => fsfreeze('--unfreeze'),
+    remove: async () => {
+      child.stdin.end();
+      await once(child, 'exit');
+      await rm(dir, { recursive: true });
+    },
+  };
+}
+
+/** An empty block device in a loop file. It ends after `remove` or with the test process, once nothing uses it. */
+export interface LoopDevice {
+  device: string;
+  /** The arguments of mknod that create it on a booted machine. */
+  node: string;
+  remove(): Promise<void>;
+}
+
+/** `size`: as truncate takes it. */
+export async function createLoopDevice(size: string): Promise<LoopDevice> {
+  const dir = await ownDirectory('run', 'loop');
+  const child = spawn(join(import.meta.dirname, 'loop-device.sh'), [dir, size], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const device: string = (await lines.next()).value ?? assert.fail('loop-device.sh has failed');
+  const number = await readFile(`/sys/block/${basename(device)}/dev`, 'utf8');
+
+  return {
+    device,
+    node: `${device} b ${number.trim().replace(':', ' ')}`,
     remove: async () => {
       child.stdin.end();
       await once(child, 'exit');

@@ -1,13 +1,14 @@
 // The directories of volumes in the pools of this machine: `POOL/photoncloud/CLUSTER/VOLUME/_data`.
 // Guarantees: creates, finds and deletes nothing in a pool whose mount is missing. Follows no link that an app may have
 // made.
-import { chmod, rename, stat, statfs } from 'node:fs/promises';
+import { chmod, realpath, rename, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { checkMounted, withHostPath } from '#agent/grants/host-paths.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { isOnUnion } from '#plan/grants/new-directories.ts';
 import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import { missingBranchOf } from '#platform/system/fstab.ts';
+import { missingBranchOf, readMounts } from '#platform/system/fstab.ts';
 
 /** The directory of a volume, and its pool. */
 export interface Place {
@@ -125,5 +126,6 @@ function inDirectory<T>(path: string, creates: boolean, use: (held: string) => P
 
 async function spaceOf(name: string, path: string): Promise<Pool> {
   const { bavail, blocks, bsize } = await statfs(path);
-  return { name, size_bytes: blocks * bsize, free_bytes: bavail * bsize };
+  const isUnion = isOnUnion(await realpath(path), await readMounts());
+  return { name, size_bytes: blocks * bsize, free_bytes: bavail * bsize, ...(isUnion && { is_union: true }) };
 }

@@ -40,6 +40,7 @@ export const aliases: Readonly<Record<string, string>> = {
   tls: 'domain',
   'tls root': 'domain root-ca',
   uninstall: 'node uninstall',
+  pool: 'node pool',
   mesh: 'network mesh',
   peer: 'network peer',
   policy: 'network policy',

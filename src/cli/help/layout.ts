@@ -28,7 +28,7 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
   },
   node: {
     'List and add': 'list add token join approve reject label',
-    Maintain: 'drain cordon uncordon reboot update-os resume',
+    Maintain: 'drain cordon uncordon reboot update-os resume pool',
     Remove: 'leave delete replace uninstall',
   },
 };

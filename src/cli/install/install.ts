@@ -75,10 +75,15 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, node: Comm
   addMachineCommands(program, host);
 }
 
+/** Returns a flag of the command line that names a connection, if it has one. */
+export function connectionFlagOf(program: Command<[], GlobalFlags>): string | undefined {
+  const { cluster: _cluster, output: _output, timeout: _timeout, ...others } = program.opts();
+  return program.options.find((option) => option.attributeName() in others)?.long;
+}
+
 /** Throws for flags that name a connection: `install` always uses the cluster of this machine. */
 function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
-  const { cluster: _cluster, output: _output, timeout: _timeout, ...others } = program.opts();
-  const flag = program.options.find((option) => option.attributeName() in others)?.long;
+  const flag = connectionFlagOf(program);
   if (flag !== undefined)
     throw new PhotonError(
       'invalid_argument',

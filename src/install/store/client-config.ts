@@ -95,7 +95,7 @@ export function withTable(text: string, table: string, changes: Record<string, u
   const bodyLength = lines.slice(bodyAt).findIndex((line) => /^\s*\[/.test(line));
   const section = lines.splice(bodyAt, bodyLength < 0 ? lines.length : bodyLength);
   const untouchedLines = section.filter(
-    (line) => !Object.keys(changes).includes(/^\s*([a-z_]+)\s*=/.exec(line)?.[1] ?? ''),
+    (line) => !Object.keys(changes).includes(/^\s*([\w-]+)\s*=/.exec(line)?.[1] ?? ''),
   );
   lines.splice(bodyAt, 0, ...fields.map(([name, value]) => stringify({ [name]: value }).trim()), ...untouchedLines);
   const edited = `${lines.join('\n')}\n`;

@@ -302,14 +302,18 @@ const localCommands = {
 
   // The cluster and its machines
   addControlPlane: ['cluster control-plane add', { machines: args }],
+  addPoolDisks: ['node pool add', { name: arg, disks: args }],
   backUpCluster: ['cluster backup', { file: optionalArg }],
   dev: ['cluster dev'],
   diagnoseHere: ['doctor', { topics: optionalArgs, context: option('--context') }],
   init: ['cluster init', { environment: requiredOption('--environment'), storeDirectory: option('--store-dir') }],
   install: ['install', { network: option('--network'), restore: option('--restore') }],
   listControlPlane: ['cluster control-plane list'],
+  listPools: ['node pool list'],
+  mountPool: ['node pool mount', { name: arg }],
   reconnect: ['cluster reconnect', { ip: option('--ip') }],
   removeControlPlane: ['cluster control-plane delete', { machine: arg }],
+  removeMissingDisks: ['node pool remove-missing', { name: arg }],
   replaceRecoveryKey: ['cluster recovery-key'],
   rollBackUpgrade: ['cluster upgrade --rollback'],
   syncControlPlane: ['cluster control-plane sync'],

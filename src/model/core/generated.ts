@@ -305,6 +305,10 @@ export type Pools = {
    * Free space; updated after a change of 5 %.
    */
   free_bytes?: number;
+  /**
+   * Whether it is a union of mergerfs, which takes no database.
+   */
+  is_union?: boolean;
 }[];
 /**
  * Names or paths of the copies that a move or a restore has marked: no app starts on them. Observed by the agent.

@@ -159,6 +159,10 @@ export const placementReasons = {
     },
   ),
   pool_unknown: fact({ node: 'text', pool: 'text' }, ({ node, pool }) => `${node} has no pool ${pool}`),
+  pool_union: fact(
+    { node: 'text', pool: 'text' },
+    ({ node, pool }) => `the pool ${pool} of ${node} is a mergerfs union, which takes no database`,
+  ),
   /** In bytes. `free`: at most the size of the pool, less the stated sizes of its volumes. */
   pool_full: fact(
     { node: 'text', pool: 'text', free: 'number?', needed: 'number?' },

@@ -223,6 +223,7 @@ export const volumeReasons = {
   pool_unmounted: row(
     { node: 'text', pool: 'text' },
     ({ node, pool }) => `the pool ${pool} of ${node} is not mounted`,
-    'mount its disk on the node, or remove the pool from [pools] in node-agent.toml',
+    (_, { pool }) =>
+      advise`connect or mount its disks on the node, or remove the pool from [pools] in node-agent.toml. If PhotonCloud has created the pool, this names the missing disk, or unlocks it, as root there: ${commandFor('mountPool', { name: pool })}`,
   ),
 } as const;

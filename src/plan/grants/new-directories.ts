@@ -59,6 +59,12 @@ export function branchesOf(fstab: string, path: string, mountPoints: readonly st
   });
 }
 
+/** Checks whether a path without symlinks is on a mergerfs union, by the kernel's table of mounts. */
+export function isOnUnion(real: string, mounts: string): boolean {
+  const unions = mounts.split('\n').filter((line) => line.split(' ')[2] === 'fuse.mergerfs');
+  return mountPointsIn(unions.join('\n')).some((point) => isWithin(real, point));
+}
+
 /** Returns the mount point of a mount unit or an automount unit of systemd. */
 export function mountPointOfUnit(unit: string): string | undefined {
   const point = [...unit.matchAll(/^[ \t]*Where[ \t]*=[ \t]*(\/.*)/gm)].at(-1)?.[1]?.trimEnd();

@@ -214,8 +214,10 @@ export const filters = {
     scope: 'instance',
     fits: ({ node }, { claims, disks }) => !claims.lackOn(node, disks),
     lack: ({ claims, disks }, refused) => {
-      const pools = refused.flatMap(({ node }) => claims.lackOn(node, disks)?.pool ?? []);
-      return `have room in the pool ${[...new Set(pools)].sort().join(' or ')}`;
+      const lacks = refused.flatMap(({ node }) => claims.lackOn(node, disks) ?? []);
+      const pools = [...new Set(lacks.map(({ pool }) => pool))].sort().join(' or ');
+      const isUnion = lacks.every(({ code }) => code === 'pool_union');
+      return isUnion ? `allow a database in the mergerfs pool ${pools}` : `have room in the pool ${pools}`;
     },
     explain: ({ node, view }, { claims, disks }) => {
       const { code, ...lack } = claims.lackOn(node, disks) ?? { code: 'pool_unknown', pool: '' };

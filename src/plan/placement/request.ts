@@ -14,7 +14,7 @@ import type {
   Upstream,
 } from '#model/core/generated.ts';
 import { runOfRevision } from '#plan/grants/authors.ts';
-import { DiskClaims, type Disks, disksOf } from '#plan/volumes/pools.ts';
+import { DiskClaims, type RequestedDisks, requestedDisks } from '#plan/volumes/pools.ts';
 import { type Affinity, ownAffinities, type PlacementSpec } from './constraints.ts';
 
 /** The input of the placer for one instance. */
@@ -27,7 +27,7 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
   placement: PlacementSpec;
   resources: Resources;
   /** Its volumes that state a pool or a size, and the volumes that the nodes have. */
-  disks: Disks;
+  disks: RequestedDisks;
   claims: DiskClaims;
   /** Their fixed ports, and that of `run`, are on the node's app_addr, or on its ip if there is no sidecar. */
   extra_ports: readonly ExtraPort[];
@@ -90,7 +90,7 @@ export function placementRequestOf(
     protocol: spec.protocol,
     placement: service.placement ?? {},
     resources,
-    disks: disksOf(run, slot),
+    disks: requestedDisks(service, run, slot),
     claims,
     extra_ports,
     meshMode,

@@ -88,6 +88,17 @@ export function isDatabaseServer({ kind, run }: Pick<Service, 'kind' | 'run'>): 
   );
 }
 
+/**
+ * Returns the volumes in which a database server keeps its data: those at a usual path, or else all that it writes.
+ * Any other service has none.
+ */
+export function databaseVolumesOf(service: Pick<Service, 'kind' | 'run'>): NonNullable<Run['volumes']> {
+  const volumes = dataVolumes(service.run);
+  if (volumes.length === 0 || !isDatabaseServer(service)) return [];
+  const usual = volumes.filter(({ target }) => dataDirectory.test(target));
+  return usual.length > 0 ? usual : volumes;
+}
+
 /** Other software whose members replace one that is silent, by the last part of the image's name. */
 const clusterImages =
   /(^|\/)(consul|elasticsearch|etcd|kafka|nats|opensearch|patroni|rabbitmq|redpanda|spilo(-\d+)?|timescaledb-ha|zookeeper)$/;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Service } from '#model/core/generated.ts';
+import type { Run, Service } from '#model/core/generated.ts';
 import { branchesOf } from '#plan/grants/new-directories.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { desiredDisks, type Disks, type Pool, steadyPools } from './pools.ts';
@@ -71,6 +71,37 @@ test('a volume that exists needs no room, and its record keeps its pool', () => 
   assert.deepEqual(record.disks, { db: { pool: 'fast', size_bytes: 200 * gib } });
   assert.equal(desiredDisks(cluster.tables, record)?.['db']?.pool, 'bulk');
   assert.equal(desiredDisks({ services: new Map() }, record)?.['db']?.pool, 'fast');
+});
+
+const union: Pool = { ...pool('bulk', 100), is_union: true };
+const postgresData = '/var/lib/postgresql/data';
+
+function putWith(cluster: ModelCluster, name: string, image: string, ...volumes: NonNullable<Run['volumes']>): void {
+  cluster.put('service', serviceOf(name, { run: { image, volumes } }));
+}
+
+test('a database server gets a union only for other files than its data', () => {
+  const cluster = clusterWith({ a: [union] });
+  putWith(cluster, 'named', 'postgres:18', { source: 'named', target: postgresData, pool: 'bulk' });
+  putWith(cluster, 'bound', 'redis:8', { source: '/mnt/photoncloud/bulk/redis', target: '/data' });
+  const dumps = { source: 'dumps', target: '/dumps', pool: 'bulk' };
+  putWith(cluster, 'dumping', 'postgres:18', { source: 'own', target: postgresData }, dumps);
+  cluster.settle();
+  assert.deepEqual(nodesOf(cluster, 'named', 'bound'), []);
+  assert.deepEqual(nodesOf(cluster, 'dumping'), ['a']);
+  assert.match(cluster.status('named')?.blocked[0]?.message ?? '', /allow a database in the mergerfs pool bulk/);
+});
+
+test('a volume that another service has created in a union takes no database, but a server keeps its own', () => {
+  const cluster = clusterWith({ a: [union] });
+  for (const name of ['helper', 'old'])
+    putWith(cluster, name, 'app:1', { source: name, target: '/data', pool: 'bulk' });
+  cluster.settle();
+  putWith(cluster, 'new', 'postgres:18', { source: 'helper', target: postgresData, pool: 'bulk' });
+  putWith(cluster, 'old', 'postgres:18', { source: 'old', target: postgresData, pool: 'bulk' });
+  cluster.settle();
+  assert.deepEqual(nodesOf(cluster, 'new'), []);
+  assert.equal(cluster.status('old')?.rollout?.state, 'complete');
 });
 
 test('a small change of free space changes no report', () => {

@@ -1,9 +1,12 @@
 // The disks of a node on which volumes are created, and the space that volumes claim there. Pure.
 // Guarantees: only a new volume needs room. A volume that exists stays in its pool, whatever its service asks for
-// later.
+// later. No database server begins to use a union of mergerfs, which would spread its files over several disks.
 import { runOfSlot } from '#model/volumes/mounts.ts';
-import type { Assignment, Node, Run, Volume } from '#model/core/generated.ts';
+import { poolOfPath } from '#model/volumes/pool-paths.ts';
+import type { Assignment, Node, Run, Service, Volume } from '#model/core/generated.ts';
+import { normalizePath } from '#model/core/path.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { databaseVolumesOf } from './database-detection.ts';
 
 /** The engine's own disk: the pool of a volume that names none. */
 export const defaultPool = 'default';
@@ -23,6 +26,20 @@ export function disksOf(run: Pick<Run, 'volumes'> | undefined, slot?: number): D
       { ...(pool && { pool }), ...(size_bytes && { size_bytes }) },
     ]),
   );
+}
+
+/** `databaseOf`: the service whose database is in the volume. */
+export type RequestedDisks = Record<string, Disks[string] & { databaseOf?: string }>;
+
+/** Returns the disks that placement must find for a slot. A database's bind mount counts if it is in a pool. */
+export function requestedDisks(service: Pick<Service, 'kind' | 'name'>, run: Run, slot: number): RequestedDisks {
+  const disks: RequestedDisks = disksOf(run, slot);
+  for (const volume of databaseVolumesOf({ ...service, run: runOfSlot(run, slot) ?? run })) {
+    const { source } = volume;
+    const pool = source.startsWith('/') ? poolOfPath(normalizePath(source)) : volume.pool;
+    if (pool !== undefined) disks[source] = { ...disks[source], pool, databaseOf: service.name };
+  }
+  return disks;
 }
 
 /**
@@ -70,9 +87,9 @@ function collect(
   return entries.length > 0 ? Object.fromEntries(entries) : undefined;
 }
 
-/** Why a node can't take new volumes: it lacks the pool, the mount of the pool, or room. */
+/** Why a node can't take new volumes: it lacks the pool, the mount of the pool, or room, or the pool is a union. */
 interface PoolLack {
-  code: 'pool_unknown' | 'pool_unmounted' | 'pool_full';
+  code: 'pool_unknown' | 'pool_unmounted' | 'pool_full' | 'pool_union';
   pool: string;
   free?: number;
   needed?: number;
@@ -105,10 +122,16 @@ export class DiskClaims {
   }
 
   /**
-   * Returns the pool that is missing or too full for the volumes that a node does not have yet; undefined if it has
-   * room.
+   * Returns the pool that is missing or too full for the volumes that a node does not have yet, or that is a union and
+   * would get a database; undefined if the node can take all.
    */
-  lackOn({ node_id: id, pools = [], volumes = [] }: Node, disks: Disks): PoolLack | undefined {
+  lackOn({ node_id: id, pools = [], volumes = [] }: Node, disks: RequestedDisks): PoolLack | undefined {
+    for (const [source, { databaseOf, pool }] of Object.entries(disks)) {
+      const union = pools.find(({ is_union: isUnion, name }) => isUnion && name === pool);
+      if (union && databaseOf !== undefined && !this.#hasUsed(databaseOf, id, source))
+        return { code: 'pool_union', pool: union.name };
+    }
+
     const added = Object.entries(disks).flatMap(([source, disk]) =>
       this.#claimsOn(id).has(source) || volumes.includes(source) ? [] : disk,
     );
@@ -126,6 +149,12 @@ export class DiskClaims {
       if (needed > free) return { code: 'pool_full', pool, free, needed };
     }
     return undefined;
+  }
+
+  /** Checks whether this very service has data in the volume. Another one that shares it may have created it. */
+  #hasUsed(service: string, nodeId: string, source: string): boolean {
+    const records = [...(this.#tables.volumes.get(service)?.values() ?? [])];
+    return records.some(({ record }) => record.node_id === nodeId && record.sources.includes(source));
   }
 
   /** Returns the pool and the size that each volume on a node claims. It indexes all nodes at the first call. */
@@ -159,6 +188,7 @@ export function steadyPools(reported: readonly Pool[], measured: readonly Pool[]
   return measured.map((now) => {
     const before = reported.find(({ name }) => name === now.name);
     if (before?.free_bytes === undefined || now.free_bytes === undefined) return now;
+    if (before.is_union !== now.is_union) return now;
     const isNear = (a = 0, b = 0): boolean => Math.abs(a - b) <= Math.max(noticedShare * a, minFreeBytes / 4);
     return isNear(before.free_bytes, now.free_bytes) && isNear(before.size_bytes, now.size_bytes) ? before : now;
   });

@@ -3,6 +3,9 @@ import type { CommandTexts } from './text.ts';
 
 const waiting = { machine: 'id of the machine, from `node list --pending`' };
 
+const pool = { name: 'name of the pool' };
+const poolDisks = { ...pool, disks: 'empty disks or partitions, such as /dev/sdb' };
+
 export const machineTexts: CommandTexts = {
   install: {
     summary: 'make this machine a new cluster, or restore one',
@@ -150,6 +153,46 @@ export const machineTexts: CommandTexts = {
     summary: 'let a suspended node write to the store again',
     examples: { 'Resume a node that you have checked': 'node resume node-2' },
     guides: ['store'],
+  },
+  'node pool': {
+    summary: "join this machine's disks into a pool for volumes",
+    text: 'A pool joins disks by mergerfs. These commands run as root on the machine that has the disks, and use neither the API nor the store.',
+    guides: ['volumes'],
+  },
+  'node pool create': {
+    summary: 'format empty disks, and join them into a pool',
+    text: 'Format the disks with ext4, mount their union at /mnt/photoncloud/NAME, and restart the agent, which then offers the pool to volumes. If one disk has data or is in use, no disk is changed. After an interruption, run the same command again.\nWith --encrypt, it prints a recovery passphrase once.',
+    args: poolDisks,
+    examples: {
+      'Join two disks': 'node pool create bulk /dev/sdb /dev/sdc',
+      'Encrypt them too': 'node pool create bulk /dev/sdb /dev/sdc --encrypt',
+    },
+    guides: ['volumes'],
+  },
+  'node pool add': {
+    summary: 'format empty disks, and add them to a pool',
+    text: 'Add disks to a pool while its apps run. For an encrypted pool, the command asks for the recovery passphrase, or reads it from standard input.',
+    args: poolDisks,
+    examples: { 'Add space': 'node pool add bulk /dev/sdd' },
+    guides: ['volumes'],
+  },
+  'node pool list': {
+    summary: "list the disks of this machine's pools",
+    examples: { 'See which disk is missing': 'node pool list' },
+  },
+  'node pool mount': {
+    summary: 'mount a pool, or show what prevents that',
+    text: 'A pool is mounted automatically once all its disks are there. This command names the missing ones. If the TPM does not unlock a disk, it asks for the recovery passphrase, or reads it from standard input, and enrolls the disk in the TPM again.',
+    args: pool,
+    examples: { 'Unlock a pool after a change of the firmware': 'node pool mount bulk' },
+    guides: ['volumes'],
+  },
+  'node pool remove-missing': {
+    summary: 'let a pool continue without its lost disks',
+    text: 'Remove the missing disks from a pool permanently. Apps then start without the files that were on them. If all disks are missing, the pool is deleted.',
+    args: pool,
+    examples: { 'Continue without a broken disk': 'node pool remove-missing bulk' },
+    guides: ['volumes'],
   },
   'node leave': {
     summary: 'drain a running machine, and remove it',

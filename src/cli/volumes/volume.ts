@@ -37,8 +37,9 @@ export function addVolumeCommands(program: Command): void {
   volume
     .command('bind <slot> <node>')
     .option('--machine-is-off', 'state that the machine on which the cluster expects the data is off')
-    .run(async (context, slot, node, { machineIsOff }) => {
-      const bound = await context.ops.bindVolume({ slot, node, machineIsOff });
+    .option('--force', 'bind even if the node cannot be asked, or has no data for a replica without a record')
+    .run(async (context, slot, node, { force, machineIsOff }) => {
+      const bound = await context.ops.bindVolume({ slot, node, machineIsOff, force });
       printText(context, bound, () => `volume/${slot} bound to ${node}\n`);
       printWarnings(context, bound);
     });

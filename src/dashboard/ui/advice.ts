@@ -234,7 +234,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   unsealKey: () => ({ type: 'unseal', label: 'unseal the cluster' }),
 
   // Volumes
-  bindVolume: (input) => run(`bind ${input.slot} to ${input.node}`, 'bindVolume', input, `it starts only on this node, with the data there${input.machineIsOff ? `. ${offNote}` : ''}`),
+  bindVolume: (input) => run(`bind ${input.slot} to ${input.node}`, 'bindVolume', input, `it starts only on this node, ${input.force ? 'even if its volumes are empty' : 'with the data there'}${input.machineIsOff ? `. ${offNote}` : ''}`),
   chooseVolume: (input) => run(`continue with the copy on ${input.node}`, 'chooseVolume', { ...input, confirm: true }, 'the app loses what it has written to the current copy since'),
   copyVolume: (input) => run(`copy ${input.name} to ${input.as}`, 'copyVolume', input, 'a new volume gets the files of this copy'),
   deleteVolume: volumes,

@@ -129,7 +129,7 @@ export const operationCommands = {
   unsealKey: ['cluster unseal'],
 
   // Volumes
-  bindVolume: ['volume bind', { slot: arg, node: arg, machineIsOff: toggle('--machine-is-off') }],
+  bindVolume: ['volume bind', { slot: arg, node: arg, machineIsOff: toggle('--machine-is-off'), force }],
   chooseVolume: ['volume choose', { name: arg, node: requiredOption('--node') }],
   copyVolume: ['volume copy', { name: arg, as: arg, node: requiredOption('--node') }],
   deleteVolume: ['volume delete', { name: arg, node: option('--node'), confirm }],

@@ -125,13 +125,25 @@ test('one empty volume among several causes a warning, and a refusal if it had a
   await assert.rejects(bindWith('second.db'), /spool is missing or empty/);
 });
 
-test('the first bind of a slot warns of a node without data, and of one that cannot be asked', async () => {
-  const warningsOf = async (context: Parameters<typeof bindVolume>[0]) =>
-    (await bindVolume(context, { slot: 'db/1', node: 'n1' })).warnings.join();
-  assert.equal(await warningsOf(await contextOf(restored())), '');
-  assert.match(await warningsOf(await contextOf(restored(), [])), /reports no data in data/);
-  const silent = { ...(await contextOf(restored())), openAgents: new MemoryAgents().openAgents };
-  assert.match(await warningsOf(silent), /^could not check that node n1 has data in data: /);
+test('a node without data, or one that cannot be asked, gets a slot only by force', async () => {
+  const silent = async (cluster: RestoringCluster) => ({
+    ...(await contextOf(cluster)),
+    openAgents: new MemoryAgents().openAgents,
+  });
+  for (const [context, slot, refusal, warning] of [
+    [await contextOf(restored(), []), '1', /data is missing or empty on node n1/, /reports no data in data/],
+    [await silent(restored()), '1', /could not check that node n1 has data/, /^could not check/],
+    [await silent(reportMissing(restored())), '0', /could not check that node n1 has data/, /^could not check/],
+  ] as const) {
+    const binding = { slot: `db/${slot}`, node: 'n1' };
+    const stored = async () => (await context.store.get(keyOf(clusterId, 'volume', 'db', slot))).kv?.value ?? '';
+    await assert.rejects(bindVolume(context, binding), { message: refusal, next: /volume bind db\/\d n1 --force$/ });
+    assert.doesNotMatch(await stored(), /"n1"/);
+
+    assert.match((await bindVolume(context, { ...binding, force: true })).warnings.join(), warning);
+    assert.match(await stored(), /"n1"/);
+  }
+  assert.deepEqual((await bindVolume(await contextOf(restored()), { slot: 'db/1', node: 'n1' })).warnings, []);
 });
 
 test('a node with only a part of the named volumes has no copy to adopt', async () => {

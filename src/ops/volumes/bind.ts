@@ -1,7 +1,7 @@
 // Records which node has the data of a slot, if no record says so, or if the record names a copy that can't be used.
 // Guarantees: changes no file. No slot leaves a copy on which it can start, or a silent node that the operator has not
 // declared off.
-// The node's agent is asked: a volume that is missing or empty there is refused, or named in a warning.
+// Without `force`, no slot is bound to a node whose agent has not confirmed its data.
 import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -34,14 +34,16 @@ interface Binding {
   node: string;
   /** States that the node which the record names is off. */
   machineIsOff?: boolean | undefined;
+  /** Binds even if the node cannot be asked, or if a volume of a slot without a record is empty there. */
+  force?: boolean | undefined;
 }
 
 /** `warnings`: the volumes that have no data on the node, or that could not be checked. */
 export type Bound = Changed & { warnings: string[] };
 
 /**
- * Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it has no volume, or is
- * bound and can't adopt a copy there.
+ * Lets `SERVICE/SLOT` start on this node only. Throws `not_found`, and `invalid_argument` if it has no volume, if the
+ * node does not confirm its data, or if it is bound and can't adopt a copy there.
  * @role operator for stacks, changes
  */
 export async function bindVolume(context: AgentsContext, input: Binding): Promise<Bound> {
@@ -64,7 +66,12 @@ export async function bindVolume(context: AgentsContext, input: Binding): Promis
   const sourcesToCheck = sources.filter(
     (source) => imageVolumes.includes(source) || namedVolumesOf(subject).includes(source),
   );
-  const { warnings } = await checkData(context, node, sourcesToCheck);
+  const { empty, warnings } = await checkData(context, { ...input, node }, sourcesToCheck);
+  if (empty.length > 0 && !input.force)
+    throw refusalOf(id)(
+      `${empty.join(', ')} is missing or empty on node ${node}`,
+      advise`See where its data is: ${commandFor('listVolumes')}. To start without it: ${commandFor('bindVolume', { slot: id, node, force: true })}`,
+    );
   const volume = validated('volume', {
     service,
     slot,
@@ -79,13 +86,15 @@ export async function bindVolume(context: AgentsContext, input: Binding): Promis
 
 /**
  * Asks a node's agent which of these volumes are missing or empty there: the node's record has only names, and may be a
- * minute old. Returns them, with a warning for each. If the agent cannot be asked, returns only a warning.
+ * minute old. Returns them, with a warning for each. If the agent cannot be asked, throws `invalid_argument`, or with
+ * `force` returns only a warning.
  */
 async function checkData(
   context: AgentsContext,
-  node: string,
+  binding: Binding,
   names: string[],
 ): Promise<{ empty: string[]; warnings: string[] }> {
+  const { node } = binding;
   if (names.length === 0) return { empty: [], warnings: [] };
   try {
     const found = await withAgents(context, (agents) =>
@@ -100,11 +109,13 @@ async function checkData(
     };
   } catch (thrown) {
     if (context.signal.aborted) throw thrown;
+    const problem = `could not check that node ${node} has data in ${names.join(', ')}: ${asPhotonError(thrown).message}`;
     // An agent may serve no API, and its data must remain usable.
-    return {
-      empty: [],
-      warnings: [`could not check that node ${node} has data in ${names.join(', ')}: ${asPhotonError(thrown).message}`],
-    };
+    if (binding.force) return { empty: [], warnings: [problem] };
+    throw refusalOf(binding.slot)(
+      problem,
+      advise`Try again once its agent responds. If you have checked the data on that machine: ${commandFor('bindVolume', { ...binding, force: true })}`,
+    );
   }
 }
 
@@ -115,7 +126,7 @@ async function checkData(
 async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Promise<Bound> {
   const { tables } = (await readSnapshot(context)).snapshot;
   const { adopted, records } = recordsToAdopt(tables, slot, binding);
-  const { empty, warnings } = await checkData(context, binding.node, adopted);
+  const { empty, warnings } = await checkData(context, binding, adopted);
   // An app may leave one of several volumes empty, but not that of its database.
   if (
     empty.length === adopted.length ||

@@ -54,7 +54,7 @@ export const dataTexts: CommandTexts = {
   },
   'volume bind': {
     summary: 'let a replica start on a node that has its data',
-    text: 'Let a replica start on a node with data that the cluster has no record of, as after a restore of the cluster. If the cluster expects the data elsewhere, that copy must be missing or outdated, or its machine off, and an empty copy is refused. No file is changed.',
+    text: 'Let a replica start on a node with data that the cluster has no record of, as after a restore of the cluster. If the cluster expects the data elsewhere, that copy must be missing or outdated, or its machine off. The node must confirm that it has data. No file is changed.',
     args: { slot: 'the replica, as SERVICE/SLOT' },
     examples: {
       'Start the first replica where its data is': 'volume bind shop-db/0 node-3',

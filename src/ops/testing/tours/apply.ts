@@ -40,7 +40,7 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'service', 'db'), { name: 'db', protocol: 'tcp', ports: { tcp: 1 }, run });
   await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1' });
   const asking = { ...context, openAgents: new MemoryAgents().openAgents };
-  await ops.bindVolume(asking, { slot: 'db/1', node: 'n1' });
+  await ops.bindVolume(asking, { slot: 'db/1', node: 'n1', force: true });
   assert.match((await context.store.get(keyOf('demo', 'volume', 'db', '1'))).kv?.value ?? '', /"data.slot-1"/);
   await assert.rejects(ops.bindVolume(asking, { slot: 'db/1', node: 'n1' }), /could not bind db\/1/);
 };

@@ -2,13 +2,15 @@
 // `recover`. Pure.
 // Guarantees: an automatic restore replaces data only after every consumer must have stopped, by a fence or on a silent
 // machine, without a mass loss, and from backups that are young enough. With fences, it reads the backup while they
-// run out. One that an operator has cancelled is not repeated.
+// run out. One that an operator has cancelled is not repeated. After a restore of the cluster, none starts while a node
+// reports a copy that may be newer.
 import { dataVolumes, replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { age } from '#model/core/duration.ts';
 import type { Move } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isAhead, parseTimestamp, pastMs } from '#model/core/time.ts';
 import { pointAfterDump } from '#plan/backups/archives.ts';
+import { mayLackBackups } from '#plan/backups/findings.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { sourcesOf } from '#plan/backups/slot-data.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
@@ -18,6 +20,7 @@ import { haveFences, isFenced, isPastStop, lostSinceOf, stoppedAfterS } from '#p
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { pauseMs, restoreBackoff } from '#plan/core/backoff.ts';
+import { adoptableOn, dataFactsOf } from '#plan/volumes/adoption.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Group, groupsOn, type Obstacle } from './group.ts';
 import { concerns, hasEnded, movesOf, movesWith, replacesVolumes, slotName } from '#plan/volumes/move-record.ts';
@@ -193,12 +196,30 @@ export function whyNotNow(context: PlanContext, moves: readonly Move[]): string 
   const lostMs = Math.min(...lost.map(({ node }) => lostSinceOf(nodes.get(node), context)));
   const problems = [
     ...moves.map((move) => whyTooOld(context, move, lostMs)),
+    ...lost.map((group) => whyMayHaveMoved(snapshot.tables, group)),
     ...lost.map((group) => whyMayRun(snapshot.tables, group)),
     ...lost.map((group) => whyNotRepeated(context, group)),
     whyTooLate(context, moves, lost, lostMs),
     nodes.massLoss ? 'many nodes are lost at once' : undefined,
   ];
   return problems.find((problem) => problem !== undefined);
+}
+
+/**
+ * Names a node to which a group's data may have moved after the backup that the cluster was restored from. A later
+ * backup of a slot shows that its record is right, so another copy is then one that an operator has released.
+ */
+function whyMayHaveMoved(tables: ClusterTables, { records }: Group): string | undefined {
+  const unconfirmed = records.filter(({ record: { service, slot } }) =>
+    mayLackBackups(tables.meta?.record, backupOf(tables, { service, slot: Number(slot) })),
+  );
+  if (unconfirmed.length === 0) return undefined;
+
+  const facts = dataFactsOf(tables);
+  const holder = facts.liveNodes.find((node) =>
+    unconfirmed.some(({ record }) => adoptableOn(facts, record, node).length > 0),
+  );
+  return holder && `node ${holder.node_id} reports a copy that may be newer than the backup`;
 }
 
 /**

@@ -354,6 +354,23 @@ test('recover starts nothing while two writers or a large loss of data are possi
   }
 });
 
+test('in a restored cluster, recover waits while a node reports a copy, unless a later backup confirms the record', () => {
+  const recoveryAfter = (restoredAt: string): RestoringCluster => {
+    const cluster = new RestoringCluster([withData('db', recovering)]);
+    const restore = { backup_at: restoredAt, restored_at: restoredAt, confirmed: true };
+    cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), restore });
+    cluster.put('node', { ...(cluster.node('n1') ?? assert.fail()), volumes: ['data'] });
+    cluster.die('n0');
+    cluster.silentForMs.set('n0', 20_000);
+    cluster.wait(600);
+    return cluster;
+  };
+  const waiting = recoveryAfter('2099-01-01T00:00:00Z');
+  assert.deepEqual(waiting.moves(), []);
+  assert.match(blocked(waiting), /node n1 reports a copy that may be newer than the backup/);
+  assert.deepEqual(phases(recoveryAfter('2001-01-01T00:00:00Z')), ['done']);
+});
+
 test('a recovery ends if the machine responds again, is repeated after a failure, and not after a cancel', () => {
   const cluster = lost([withData('db', recovering)], { afterS: 31 });
   cluster.ends = ({ step }) => (step === 'prepare' ? undefined : 'done');

@@ -5031,6 +5031,10 @@ export interface Move {
        */
       snapshot?: SnapshotId;
       /**
+       * Without `snapshot`: the backup that was the newest when the operator confirmed the restore. It is restored even if a later one has ended since.
+       */
+      newest?: SnapshotId;
+      /**
        * For a clone: the slot that has made the backup.
        */
       from?: {

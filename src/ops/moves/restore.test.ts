@@ -8,6 +8,8 @@ import { drainNode } from '#ops/nodes/intent.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';
 import { readValid } from '#ops/store/change.ts';
+import { clusterId } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 import { restoreBackup, type RestoreInput, restoreRevision } from './restore.ts';
 
 const input = { slots: 'notes', toRevision: '1', confirm: true };
@@ -91,4 +93,24 @@ test('the question before a restore has the time of the backup, and says if that
     restore,
   });
   await asks({}, `(from ${second}, or a later one that the restored cluster does not know)`);
+});
+
+test('a backup that ends after the confirmation is not restored in place of the confirmed one', async () => {
+  const cluster = new RestoringCluster([withData('db')]);
+  const context = { ...opContext(), clusterId };
+  const lease = await context.store.leaseGrant(3600);
+  for (const [key, { value }] of cluster.store)
+    await context.store.transact([], [{ type: 'put', key, value, ...(key.includes('/liveness/') && { lease }) }]);
+  const [{ move } = assert.fail()] = (await restoreBackup(context, { slots: 'db', confirm: true })).moves;
+
+  const record = cluster.tables.backups.get('db')?.get('0')?.record ?? assert.fail();
+  const later = { id: 'ffffffff', target: 'far', at: '2099-01-01T00:00:00Z' };
+  cluster.put('backup', { ...record, snapshots: [later, ...record.snapshots] }, 'db', '0');
+  cluster.put('move', move, 'db', move.move_id);
+  cluster.ends = () => undefined;
+  cluster.settle();
+  assert.deepEqual(
+    cluster.orders().flatMap(({ snapshot, task }) => (task === 'restore' ? [snapshot] : [])),
+    ['4bba301e'],
+  );
 });

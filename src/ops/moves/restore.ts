@@ -23,7 +23,7 @@ import { createContext } from '#plan/placement/context.ts';
 import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables, ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
-import { describeBackups, whyNotNewest } from '#plan/moves/restore.ts';
+import { describeBackups, whyNotNewest, withNewestBackups } from '#plan/moves/restore.ts';
 import type { Obstacle } from '#plan/moves/group.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { backupOf, requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
@@ -208,7 +208,7 @@ function planMoves(snapshot: ClusterSnapshot, requests: readonly RestoreRequest[
     if ('advice' in move) throw refusalOf(request, move);
     const notNewestReason = wantsNewest ? whyNotNewest(tables, move) : undefined;
     if (notNewestReason) throw refusalOf(request, notNewestReason);
-    planned.push({ move: validated('move', move), isNew: true });
+    planned.push({ move: validated('move', withNewestBackups(tables, move)), isNew: true });
   }
   return planned;
 }

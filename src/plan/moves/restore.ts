@@ -20,6 +20,7 @@ import { afterRestore } from '#plan/backups/missing-databases.ts';
 import type { Snapshot } from '#plan/backups/retention.ts';
 import { isRemote, previousPathsOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/slot-data.ts';
+import { hasStackBackups } from '#plan/backups/stack-backups.ts';
 import { agentAbsentGuard, replace } from '#plan/core/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
@@ -314,7 +315,8 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
   };
 
   const choosesByRecord = isRemote(target) || hasMisdatedBackup(context.snapshot.tables, part);
-  const snapshot = part.snapshot ?? (choosesByRecord ? recordedChoice({ context }, part, restore) : undefined);
+  const snapshot =
+    part.snapshot ?? part.newest ?? (choosesByRecord ? recordedChoice({ context }, part, restore) : undefined);
   if (snapshot !== undefined) order.snapshot = snapshot;
   else if (restore.at !== undefined) order.at = restore.at;
   if (restore.skips_damaged) order.skips_damaged = true;
@@ -425,8 +427,9 @@ function withReplay({ context, move }: Step, restore: Restore, part: RestorePart
 function recordedRepositoryOf(tables: ClusterTables, part: RestorePart, at: string | undefined): string | undefined {
   const record = backupOf(tables, part);
   if (!record) return undefined;
-  const named = record.snapshots.find(({ id }) => id === part.snapshot);
-  const backup = part.snapshot === undefined ? newestRecorded(tables, part, at) : named;
+  const chosen = part.snapshot ?? part.newest;
+  const backup =
+    chosen === undefined ? newestRecorded(tables, part, at) : record.snapshots.find(({ id }) => id === chosen);
   return backup ? placeOf(record, backup).repository : (record.previous_repository ?? record.repository);
 }
 
@@ -510,6 +513,32 @@ export function whyNotNewest(tables: ClusterTables, { restore }: Move): Obstacle
   };
 }
 
+/** Checks whether a part's target is a directory that may have other backups on this node than the recorded ones. */
+function mayBeOtherDirectory(tables: ClusterTables, part: RestorePart, node: string): boolean {
+  const target = tables.backupTargets.get(part.target)?.record;
+  const record = backupOf(tables, part);
+  return !!target && !isRemote(target) && (record?.node_id !== node || record.saved_sources?.length === 0);
+}
+
+/**
+ * Returns a restore that keeps to the backups that are the newest now, as `describeBackups` names them. A backup that is
+ * running may have the very damage that the operator wants to undo. If the records may not know a part's newest backup,
+ * the agent still chooses it.
+ */
+export function withNewestBackups(tables: ClusterTables, move: Move): Move {
+  const { restore } = move;
+  // The programs of an earlier format do not know the field.
+  if (!restore || restore.awaits_search || !hasStackBackups(tables)) return move;
+
+  const parts = restore.parts.map((part) => {
+    const isUnknown =
+      mayLackBackups(tables.meta?.record, backupOf(tables, part)) || mayBeOtherDirectory(tables, part, move.to);
+    const newest = part.snapshot !== undefined || isUnknown ? undefined : newestRecorded(tables, part, restore.at);
+    return newest ? { ...part, newest: newest.id } : part;
+  });
+  return { ...move, restore: { ...restore, parts } };
+}
+
 /** Returns the backups that a restore will read, in words, with what the records know of their times. */
 export function describeBackups(tables: ClusterTables, { restore, to }: Move): string {
   const { at, parts = [] } = restore ?? {};
@@ -529,10 +558,7 @@ export function describeBackups(tables: ClusterTables, { restore, to }: Move): s
     const newest = newestRecorded(tables, part, at);
     if (!newest) return `${title} (time unknown: the cluster has recorded none in the target ${part.target})`;
 
-    const target = tables.backupTargets.get(part.target)?.record;
-    // Each node may have a directory of its own.
-    const isElsewhere = target && !isRemote(target) && (record?.node_id !== to || record.saved_sources?.length === 0);
-    const directoryNote = isElsewhere ? ` if the directory on ${to} has that one` : '';
+    const directoryNote = mayBeOtherDirectory(tables, part, to) ? ` if the directory on ${to} has that one` : '';
     const laterNote = mayLackBackups(tables.meta?.record, record)
       ? ', or a later one that the restored cluster does not know'
       : '';

@@ -212,28 +212,31 @@ async function withBackup(program = condaProgram('restic')) {
   return { ...ordered, controller, files, id, restic };
 }
 
-for (const [name, damage] of Object.entries(damages))
-  test(`after ${name}, a repair forgets no snapshot, and the next backup is whole`, async () => {
-    const { controller, dir, files, id, restic } = await withBackup();
-    damage(dir);
-    await assert.rejects(restic.restore(id, [files], `${dir}-before`), ResticDamaged);
+const versions = { '0.14': () => '/usr/bin/restic', '0.18': () => condaProgram('restic') };
 
-    const { damaged } = await controller.maintain({ work: 'repair' });
-    assert.deepEqual([damaged, readdirSync(`${dir}/snapshots`).length], [name.includes('index') ? [] : [id], 1]);
+for (const [version, program] of Object.entries(versions))
+  for (const [name, damage] of Object.entries(damages))
+    test(`after ${name}, a repair by restic ${version} forgets no snapshot, and the next backup is whole`, async () => {
+      const { controller, dir, files, id, restic } = await withBackup(program());
+      damage(dir);
+      await assert.rejects(restic.restore(id, [files], `${dir}-before`), ResticDamaged);
 
-    const next = await restic.backup([files], { parent: id });
-    await restic.restore(next.id, [files], `${dir}-after`);
-    assert.deepEqual(readFileSync(`${dir}-after${files}/large`), readFileSync(`${files}/large`));
+      const { damaged } = await controller.maintain({ work: 'repair' });
+      assert.deepEqual([damaged, readdirSync(`${dir}/snapshots`).length], [name.includes('index') ? [] : [id], 1]);
 
-    // The new backup has stored the same data again. A lost tree may be that of a directory which has changed since.
-    const isWhole = await restic.restore(id, [files], `${dir}-again`).then(
-      () => true,
-      () => false,
-    );
-    if (!name.includes('trees')) assert.equal(isWhole, !name.includes('snapshot'));
-    const { deleted } = await controller.maintain({ work: 'delete_damaged', damaged });
-    assert.deepEqual([deleted, readdirSync(`${dir}/snapshots`).length], isWhole ? [[], 2] : [[id], 1]);
-  });
+      const next = await restic.backup([files], { parent: id });
+      await restic.restore(next.id, [files], `${dir}-after`);
+      assert.deepEqual(readFileSync(`${dir}-after${files}/large`), readFileSync(`${files}/large`));
+
+      // The new backup has stored the same data again. A lost tree may be that of a directory which has changed since.
+      const isWhole = await restic.restore(id, [files], `${dir}-again`).then(
+        () => true,
+        () => false,
+      );
+      if (!name.includes('trees')) assert.equal(isWhole, !name.includes('snapshot'));
+      const { deleted } = await controller.maintain({ work: 'delete_damaged', damaged });
+      assert.deepEqual([deleted, readdirSync(`${dir}/snapshots`).length], isWhole ? [[], 2] : [[id], 1]);
+    });
 
 test('a false report of damage changes no file, and a forged index makes no repair delete a good pack', async () => {
   const { add, controller, dir, files, id, password, restic } = await withBackup();
@@ -256,11 +259,18 @@ test('a false report of damage changes no file, and a forged index makes no repa
   await restic.restore(id, [files], `${dir}-after`);
 });
 
-test('a restic that is too old for a repair says which version is needed', async () => {
-  const { controller, dir } = await withBackup('/usr/bin/restic');
+test('restic 0.14 keeps a damaged pack out of the index, and a newer one still saves its intact files', async () => {
+  const { controller, dir, files, id, password, repository, restic, server } = await withBackup('/usr/bin/restic');
   assert.equal((await controller.maintain({ work: 'repair' })).isIntact, true);
   damages['a flipped byte in a pack of data'](dir);
-  await assert.rejects(controller.maintain({ work: 'repair' }), /needs restic 0\.17 or newer, and \S+ has 0\.14/);
+  for (let repairs = 0; repairs < 2; repairs++)
+    assert.deepEqual(await controller.maintain({ work: 'repair' }), { damaged: [id] });
+  await assert.rejects(restic.lostIn(id), /needs restic 0\.17 or newer, and \S+ has 0\.14/);
+
+  const program = condaProgram('restic');
+  await new Repository(rclones, repository, { ...keys, password }, { program }).maintain({ work: 'repair' });
+  const newer = new Restic(repository, { password }, { program, server });
+  assert.equal(String(await newer.read(id, `${files}/small`)), 'rows');
 });
 
 test('a repair fails if it leaves damage that the next backup would reuse, and says what to do without a config', async () => {

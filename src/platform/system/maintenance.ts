@@ -35,8 +35,7 @@ async function findDamaged(restic: Restic, among?: readonly string[]): Promise<s
   const damaged: string[] = [];
   // One at a time: the paths of a forged snapshot could imitate restic's lines about another one.
   for (const { id } of await restic.snapshots())
-    if (damaged.length < maxDamaged && (among?.includes(id) ?? true) && (await restic.lostIn(id, 1)).length > 0)
-      damaged.push(id);
+    if (damaged.length < maxDamaged && (among?.includes(id) ?? true) && (await restic.lacksData(id))) damaged.push(id);
   return damaged;
 }
 

@@ -5,6 +5,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
+import { Readable } from 'node:stream';
+import { json } from 'node:stream/consumers';
 import { killedFirst } from '#model/apps/oom-score.ts';
 import { freeTargetAdvice } from '#model/backups/words.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -12,7 +14,7 @@ import type { BackupRepository } from '#model/core/generated.ts';
 import { parseJson } from '#model/core/json.ts';
 import { resticLocation } from '#plan/backups/repository.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
-import { contentOf, type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
+import { contentOf, listFolder, type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
@@ -103,6 +105,8 @@ interface Ended {
   isOutOfSpace: boolean;
   /** The packs that errors have named. */
   packs: Set<string>;
+  /** The packs that a check has found in no index. */
+  unindexedPacks: Set<string>;
 }
 
 interface Message {
@@ -145,6 +149,7 @@ export const writeFailed = 'could not write a file';
 const damageSigns = [
   /ciphertext verification failed|invalid data returned|contains errors|LoadIndex returned errors/,
   /not found in (the )?(repository|index)|Unknown blob|index is not complete|packs from index missing|tree \w{64} is not known/,
+  /^blob <\w{4}\/\w{8}> not found/,
   /<(data|index)\/\w{10}>.{0,500}(not exist|no such file|too short|unexpected EOF|out of bounds|\(416\)|not satisfiable)/i,
 ];
 
@@ -372,8 +377,8 @@ export class Restic {
   }
 
   /**
-   * Reads the whole repository, and returns whether it is damaged. If so, restic saves what is intact in damaged packs,
-   * and takes the rest out of the index, so that the next backup stores it again. No snapshot changes.
+   * Reads the whole repository, and returns whether it is damaged. If so, the damaged data leaves the index, so that the
+   * next backup stores it again. No snapshot changes.
    */
   async repair(): Promise<boolean> {
     let isDamaged = false;
@@ -385,37 +390,55 @@ export class Restic {
       if (!(error instanceof ResticDamaged)) throw error;
 
       isDamaged = true;
-      await this.#requireRepairs('repair');
-      const salvaged = await this.#salvage(found.packs);
-      await this.#runOrThrow('repair', ['repair', 'index']);
+      const changed = await this.#changedAmong(found.packs);
+      if (await this.#hasRepairCommand()) await this.#salvage(changed);
+      else await this.#reindexWithout(flags.length > 0 ? [...changed, ...found.unindexedPacks] : []);
 
       // The index still lists the data of such a pack, so the next backup would not store it again.
       const hasLeftDamage =
-        salvaged < found.packs.size || found.lines.some((line) => line.startsWith('download error'));
+        changed.length < found.packs.size || found.lines.some((line) => line.startsWith('download error'));
       if (flags.length > 0 && hasLeftDamage)
         throw this.#failure('repair', 'it has a pack that cannot be read, or that was saved with wrong content');
     }
     return isDamaged;
   }
 
-  /**
-   * Replaces those of these packs that have changed, and returns their number. A forged index can make restic blame any
-   * other one.
-   */
-  async #salvage(suspects: Iterable<string>): Promise<number> {
+  /** Returns those of these packs that have changed. A forged index can make restic blame any other one. */
+  async #changedAmong(suspects: Iterable<string>): Promise<string[]> {
     const changed: string[] = [];
     for (const id of suspects) if (await this.#hasChanged(id)) changed.push(id);
-    if (changed.length === 0) return 0;
+    return changed;
+  }
 
+  /** Replaces these packs by what is intact in them, and writes a new index. */
+  async #salvage(packs: readonly string[]): Promise<void> {
     // restic leaves a copy of each pack in its working directory, and /tmp may be in memory.
     const directory = await mkdtemp('/var/tmp/photoncloud-repair-');
     const confine = (command: string[]): string[] => ['env', `--chdir=${directory}`, ...command];
     try {
-      await this.#runOrThrow('repair', ['repair', 'packs', ...changed], { confine });
-      return changed.length;
+      if (packs.length > 0) await this.#runOrThrow('repair', ['repair', 'packs', ...packs], { confine });
     } finally {
       await rm(directory, { recursive: true, force: true });
     }
+    await this.#runOrThrow('repair', ['repair', 'index']);
+  }
+
+  /**
+   * Writes a new index that lacks these packs, for a restic that cannot salvage them. Their files stay for a newer one:
+   * restic prunes nothing while a snapshot lacks data.
+   */
+  async #reindexWithout(packs: readonly string[]): Promise<void> {
+    const server = this.server();
+    const withoutPacks: RestServer = async (request) => {
+      if (request.path !== '/data/') return server(request);
+      const { body, status } = await listFolder(server, 'data');
+      if (status !== 200) return { status, body };
+
+      const files = (await json(Readable.from(body))) as { name: string }[];
+      const listing = Buffer.from(JSON.stringify(files.filter(({ name }) => !packs.includes(name))));
+      return { status, headers: { 'content-type': 'application/vnd.x.restic.rest.v2' }, body: [listing] };
+    };
+    await this.through(withoutPacks).#runOrThrow('repair', ['rebuild-index']);
   }
 
   /**
@@ -433,9 +456,26 @@ export class Restic {
     return code === '0' && sum !== pack;
   }
 
-  /** Returns what a snapshot lacks after a repair, up to `maxItems`. The path `/` is all of it. */
+  /** Checks whether a snapshot lacks data after a repair. */
+  async lacksData(id: string): Promise<boolean> {
+    if (await this.#hasRepairCommand()) return (await this.lostIn(id, 1)).length > 0;
+
+    // To sum up the sizes, restic looks up each blob of the snapshot in the index.
+    const ended = await this.#run(['stats', '--mode=raw-data', '--json', '--no-lock', id], { hasOutput: true });
+    if (ended.code === 0 && !ended.lines.some(isSkipped)) return false;
+    if (ended.isDamaged && !ended.lines.some((line) => serverFailed.test(line))) return true;
+    throw this.#explain('examine', ended);
+  }
+
+  /**
+   * Returns what a snapshot lacks after a repair, up to `maxItems`. The path `/` is all of it. Throws for a restic before
+   * version 0.17.
+   */
   async lostIn(id: string, maxItems = Infinity): Promise<LostItem[]> {
-    await this.#requireRepairs('examine');
+    if (!(await this.#hasRepairCommand())) {
+      const why = `that needs restic ${repairVersion.major}.${repairVersion.minor} or newer, and ${hostname()} has ${await this.#version()}`;
+      throw this.#failure('list the damaged files in', why, 'Install a newer restic there; Debian 13 has one');
+    }
     const lost: LostItem[] = [];
     const onOutput = (line: string): void => {
       if (lost.length >= maxItems) return;
@@ -458,13 +498,9 @@ export class Restic {
     return String(output).split(' ')[1] ?? '';
   }
 
-  async #requireRepairs(verb: string): Promise<void> {
-    const version = await this.#version();
-    const [major = 0, minor = 0] = version.split('.').map(Number);
-    if (major > repairVersion.major || minor >= repairVersion.minor) return;
-    const needed = `${repairVersion.major}.${repairVersion.minor}`;
-    const why = `that needs restic ${needed} or newer, and ${hostname()} has ${version}`;
-    throw this.#failure(verb, why, 'Install a newer restic there; Debian 13 has one');
+  async #hasRepairCommand(): Promise<boolean> {
+    const [major = 0, minor = 0] = (await this.#version()).split('.').map(Number);
+    return major > repairVersion.major || minor >= repairVersion.minor;
   }
 
   /**
@@ -609,6 +645,7 @@ export class Restic {
       isDamaged: false,
       isOutOfSpace: false,
       packs: new Set(),
+      unindexedPacks: new Set(),
     };
 
     const timers: { cancel(): void }[] = [];
@@ -708,8 +745,10 @@ function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgres
   if (showsDamage(text)) ended.isDamaged = true;
   if (targetFull.test(text)) ended.isOutOfSpace = true;
   const [, pack] =
-    /^pack ([0-9a-f]{64})(?!: does not exist|: not referenced| contained in| contains a mix)/.exec(text) ?? [];
-  if (pack !== undefined) ended.packs.add(pack);
+    /^(?:pack|Pack ID does not match, want) ([0-9a-f]{64})(?!: does not exist| contained in| contains a mix)/.exec(
+      text,
+    ) ?? [];
+  if (pack !== undefined) (text.includes(': not referenced') ? ended.unindexedPacks : ended.packs).add(pack);
   if (text !== '') ended.lines = [...ended.lines, ...text.split('\n')].slice(-40);
 }
 

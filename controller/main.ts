@@ -327,7 +327,7 @@ async function startApi(
   getController: () => Controller | undefined,
   onOutcome: (outcome: ApiOutcome) => void,
 ): Promise<Api | undefined> {
-  const { audit, authorities, endpoints, eventLog, inspector, kills, leaseThread, log, store } = shared;
+  const { audit, authorities, endpoints, eventLog, inspector, kills, leaseThread, log, store, storeUsers } = shared;
   if (!api || !authorities) return undefined;
 
   const options: ApiOptions = {
@@ -336,6 +336,7 @@ async function startApi(
     authorities,
     eventLog,
     inspector,
+    storeUsers,
     kills,
     leaseThread,
     runWithin: leaseThread.runWithin,

@@ -4,6 +4,7 @@
 import { hostname } from 'node:os';
 import type { Random } from '#platform/ports.ts';
 import type { Controller } from '#model/core/generated.ts';
+import type { StoreUsers } from '#ops/access/logins.ts';
 import type { OpContext, StoreInspector } from '#ops/core/context.ts';
 import { explainReason, withDetails } from '#model/explain/reasons.ts';
 import type { StoreRefusal } from '#plan/store/store-trust.ts';
@@ -40,6 +41,7 @@ export interface ApiOptions
     Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
   random: Random;
   inspector?: StoreInspector;
+  storeUsers?: StoreUsers;
   eventLog?: OpContext['eventLog'];
   /** The store's endpoints for this controller; by default the same. */
   members?: () => readonly string[];

@@ -3,6 +3,7 @@ import type { ClusterSection } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { Log, Store } from '#platform/ports.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
+import type { StoreUsers } from '#ops/access/logins.ts';
 import type { StoreInspector } from '#ops/core/context.ts';
 import { StoreAccess } from '#store/etcd/access.ts';
 import { openEtcd } from '#store/etcd/client.ts';
@@ -21,6 +22,7 @@ export interface OwnStore {
   /** Current endpoints. */
   endpoints: () => readonly string[];
   users: EtcdUserSync;
+  storeUsers: StoreUsers;
 }
 
 export interface OwnStoreOptions {
@@ -47,6 +49,7 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
     leaseThread: new LeaseThread(options, log),
     endpoints,
     users: new EtcdUserSync({ access, clock: systemClock, log }),
+    storeUsers: { revoke: (client) => access.revoke(client) },
     inspector: {
       state: () => access.state(),
       operators: (user) => access.operators(user),

@@ -10,7 +10,7 @@ import type { ImagesContext } from '#ops/images/push.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { DnsContext } from '#ops/ingress/dns.ts';
-import type { CredentialsContext } from '#ops/access/logins.ts';
+import type { CredentialsContext, StoreUsers } from '#ops/access/logins.ts';
 import { readRecord } from '#ops/store/read.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
@@ -33,6 +33,7 @@ export interface ContextParts extends AgentAccess, Pick<OpContext, 'eventLog' | 
   secrets: SecretsApi;
   keys: KeyApi;
   credentials: Credentials;
+  storeUsers?: StoreUsers;
   computations: Computations;
   kills?: Kills;
 }
@@ -88,6 +89,7 @@ export function contextFor(parts: ContextParts, caller: Caller): UserContext {
       credentials: parts.credentials.actingFor(holder),
       holder,
       urls: async () => [origin, ...(await controllerApis(parts))],
+      storeUsers: parts.storeUsers,
     },
     findImage: (name) => refuse(`the image ${name}`),
     directories: {

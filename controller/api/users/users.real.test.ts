@@ -105,6 +105,13 @@ test("an invited user sets a passkey and creates a token, and the open page foll
   await dialog.getByText('pipeline/shop-ci').waitFor();
   await click(dialog, 'Close');
   await checkAccessible(admin);
+
+  const token = admin.getByRole('row').filter({ hasText: 'pipeline/shop-ci' });
+  await token.waitFor();
+  await click(row, 'Delete');
+  await dialog.getByLabel('Also revoke the pipeline tokens').check();
+  await click(dialog, 'Delete');
+  await token.waitFor({ state: 'detached' });
 });
 
 test('the browser logs in although a stranger has used up the attempts, and a revocation names what has ended', async () => {

@@ -6,6 +6,7 @@ import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { NewPipelineToken } from '#ops/access/credentials.ts';
 import type { CredentialSummary, RemainingAccess } from '#ops/access/logins.ts';
+import type { RemovedUser } from '#ops/access/users.ts';
 import { userRoles } from '#plan/access/principal.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
@@ -124,7 +125,7 @@ export function printAuditHint({ terminal }: Context, actor: string): void {
 }
 
 /** Prints what the user or token `name` had created: first what was revoked with it, then the access that remains. */
-export function printRemaining(context: Context, name: string, remaining: RemainingAccess): void {
+export function printRemaining(context: Context, name: string, remaining: RemovedUser): void {
   const {
     certificate,
     ended_invitations: invitations,
@@ -139,6 +140,7 @@ export function printRemaining(context: Context, name: string, remaining: Remain
   printNames(`The open invitations from ${name} are revoked. Invite these users again`, invitations);
   printNames(`${name} has invited these users, and so could have set their logins`, users);
   const { out } = context.terminal;
+  if (remaining.revoked_certificate !== undefined) out('Its certificate for the store is revoked\n');
   if (certificate !== undefined)
     out(
       `Its certificate for the store stays valid. To revoke it: ${commandLine('storeCredentials', { name: visible(certificate), revoke: true })}\n`,

@@ -2,13 +2,17 @@
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import type { Context } from '#cli/core/context.ts';
 import { finishRevocation } from '#cli/output/enforcement.ts';
-import { printResult, printTable, printText } from '#cli/output/result.ts';
+import { confirm } from '#cli/output/host-access.ts';
+import { printResult, printsData, printTable } from '#cli/output/result.ts';
+import { commandLine } from '#model/core/advice.ts';
+import type { RemovedUser } from '#ops/access/users.ts';
 import type { EndedDevices } from '#ops/network/devices.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { userRoles, type RoleBinding } from '#plan/access/principal.ts';
 import { printAuditHint, printLink, printLoginCommand, printRemaining } from './credentials.ts';
 
 const roleHelp = `${userRoles.join(', ')}; for one stack: deployer:STACK`;
+const revokeHelp = 'also revoke the pipeline tokens that the user has created, and its certificate for the store';
 
 export function addUserCommands(users: Command): void {
   users.command('list').run(async (context) => {
@@ -52,20 +56,48 @@ export function addUserCommands(users: Command): void {
         printRemaining(context, name, user.remaining);
       });
     });
-  users.command('disable <name>').run(async (context, name) => {
-    const disabled = await context.ops.disableUser({ name });
-    printResult(context, disabled, (remaining) => {
-      context.terminal.out(`user ${name} disabled; its sessions and personal tokens are revoked\n`);
-      printRemaining(context, name, remaining);
-      printAuditHint(context, name);
+  users
+    .command('disable <name>')
+    .option('--revoke-created', revokeHelp)
+    .run(async (context, name, { revokeCreated }) => {
+      const disabled = await context.ops.disableUser({ name, revokeCreated });
+      printRemoved(context, name, disabled, 'disabled; its sessions and personal tokens are revoked');
+      await offerRevocation(context, 'disableUser', name, disabled);
+      if (!printsData(context)) printAuditHint(context, name);
+      return finishDevices(context, disabled);
     });
-    return finishDevices(context, disabled);
-  });
   users
     .command('delete <name>')
-    .run(async (context, name) =>
-      printText(context, await context.ops.deleteUser({ name }), () => `user ${name} deleted\n`),
-    );
+    .option('--revoke-created', revokeHelp)
+    .run(async (context, name, { revokeCreated }) => {
+      const deleted = await context.ops.deleteUser({ name, revokeCreated });
+      printRemoved(context, name, deleted, 'deleted');
+      await offerRevocation(context, 'deleteUser', name, deleted);
+    });
+}
+
+function printRemoved(context: Context, name: string, removed: RemovedUser, outcome: string): void {
+  printResult(context, removed, () => {
+    context.terminal.out(`user ${name} ${outcome}\n`);
+    printRemaining(context, name, removed);
+  });
+}
+
+/** Asks whether to revoke the tokens and the certificate that a user has left. Without a terminal, names the command. */
+async function offerRevocation(
+  context: Context,
+  operation: 'deleteUser' | 'disableUser',
+  name: string,
+  { certificate, tokens }: RemovedUser,
+): Promise<void> {
+  if (printsData(context) || (tokens.length === 0 && certificate === undefined)) return;
+
+  const input = { name, revokeCreated: true };
+  if (!(await confirm(context.terminal, 'Revoke all of them? Pipelines that use them stop working.')))
+    return context.terminal.err(`To revoke all of them: ${commandLine(operation, input)}\n`);
+
+  const revoked = await context.ops[operation](input);
+  printRemaining(context, name, { ...revoked, users: [], ended_invitations: [] });
 }
 
 /** Names the VPN devices that have ended with a user, and waits until the nodes drop them. Returns the exit code. */

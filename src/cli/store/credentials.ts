@@ -6,24 +6,23 @@ import { programName } from '#model/core/command-table.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import type { ClientCertificate, Credential, RevokedCertificate } from '#model/core/generated.ts';
+import type { Credential } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type DirectRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
-import { endsWithDirectAccess, isExpired } from '#plan/access/credentials.ts';
+import { endsWithDirectAccess } from '#plan/access/credentials.ts';
 import { isEmbedded } from '#plan/access/etcd-caveats.ts';
 import type { StoreOperator } from '#plan/access/user-changes.ts';
 import { userFingerprint } from '#plan/certificates/revocation.ts';
-import { modRevisionOf } from '#plan/core/entries.ts';
 import { visible } from '#platform/terminal.ts';
 import type { Write } from '#store/commit.ts';
 import { Credentials, deletionOf } from '#store/access/credentials.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { DirectContext } from '#cli/core/context.ts';
-import { revocationWrites } from '#ops/certificates/revocation-records.ts';
-import { readEntries, readOne } from '#ops/store/read.ts';
+import { certificatesOf, revokeStoreCertificates } from '#ops/certificates/store-users.ts';
+import { readOne } from '#ops/store/read.ts';
 import { printResult, printTable } from '#cli/output/result.ts';
 import { asAdministrator } from '#install/store/admin.ts';
 import type { CaSource } from '#pki/ca/machine-ca.ts';
@@ -68,7 +67,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
       await access.revoke(client);
       // For the message. Once the certificates are revoked, a controller deletes these logins too.
       const endedLogins = await loginsBeyond(admin, user, undefined);
-      await revokeCertificates(admin, user, storeCa.lastExpiry());
+      await revokeStoreCertificates(admin, user, storeCa.lastExpiry());
       await retryOnConflict(async () => {
         for (const login of await loginsBeyond(admin, user, undefined))
           await commitAudited(admin, { writes: [deletionOf(login)] }, []);
@@ -143,42 +142,6 @@ async function certificateWrites(
   ];
 }
 
-/**
- * Revokes a user's certificates, which a later user of that name would otherwise revive. The user may have deleted
- * their records, or forged more than one commit can take. So the name is revoked first, until `lastMs`.
- */
-async function revokeCertificates(context: DirectContext, user: string, lastMs: number): Promise<void> {
-  const { clock, clusterId, operator } = context;
-  const revocationOf = (fingerprint: string, until: string): RevokedCertificate => ({
-    fingerprint_sha256: fingerprint,
-    subject: `spiffe://photoncloud/${clusterId}/certificate/${user}`,
-    reason: 'access_revoked',
-    revoked_at: timestamp(clock.now()),
-    until,
-    revoked_by: operator,
-    reissue: false,
-  });
-
-  const fingerprint = userFingerprint(user);
-  const nameRevocation = {
-    key: keyOf(clusterId, 'revoked-certificate', fingerprint),
-    value: encodeRecord(revocationOf(fingerprint, timestamp(lastMs))),
-    expect: modRevisionOf(await readOne(context, 'revoked-certificate', [fingerprint])),
-  };
-  await commitAudited(context, { writes: [nameRevocation] }, [{ action: 'access_revoked', subject: `person/${user}` }]);
-
-  await retryOnConflict(async () => {
-    for (const { key, modRevision, record } of await certificatesOf(context, user)) {
-      const revoked = isExpired(record, clock.now())
-        ? []
-        : [revocationOf(record.fingerprint_sha256, record.expires_at)];
-      const deletion = { key, expect: modRevision };
-      const writes = [deletion, ...(await revocationWrites(context, revoked))];
-      await commitAudited(context, { writes }, []);
-    }
-  });
-}
-
 /** Throws `conflict` if this name is revoked. etcd knows a user only by the name. */
 async function refuseRevokedName(context: DirectContext, user: string): Promise<void> {
   if (!(await readOne(context, 'revoked-certificate', [userFingerprint(user)]))) return;
@@ -189,10 +152,6 @@ async function refuseRevokedName(context: DirectContext, user: string): Promise<
       next: 'Choose another --name',
     },
   );
-}
-
-async function certificatesOf(context: DirectContext, user: string): Promise<Entry<ClientCertificate>[]> {
-  return (await readEntries(context, 'client-certificate')).filter(({ record }) => record.user === user);
 }
 
 /**

@@ -7,19 +7,30 @@ import { findJoinTarget } from '#ops/certificates/join-target.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { listHostCertificates } from '#ops/ingress/tls.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
+import type { StoreClient } from '#plan/access/access-roles.ts';
 import { type Holder, isExpired, isFreshLogin, isOfUser, sourceIdOf } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/principal.ts';
 import { type AccessRecords, firstCreatorOf, remainsOf, type Withdrawn } from '#plan/access/remaining-access.ts';
 import { isValidName } from '#plan/access/users.ts';
 import type { Credentials } from '#store/access/credentials.ts';
 
+/** Changes the store's own users with full rights. Callers must check that an admin asks. */
+export interface StoreUsers {
+  revoke(client: StoreClient): Promise<void>;
+}
+
 /** The context of operations on users and credentials. */
 export interface CredentialsContext extends OpContext {
   /**
    * A user's store has no access to these records, so they come with the user. `urls`: of the API, first the one in
-   * use.
+   * use. `storeUsers`: absent for a store without users.
    */
-  logins: { credentials: Credentials; holder: Holder; urls: () => Promise<string[]> };
+  logins: {
+    credentials: Credentials;
+    holder: Holder;
+    urls: () => Promise<string[]>;
+    storeUsers?: StoreUsers | undefined;
+  };
 }
 
 /** A token, a session or a passkey, without its secret. */

@@ -5,6 +5,8 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { User } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type EndedDevices, readDevicesOf } from '#ops/network/devices.ts';
+import { revokeStoreCertificates } from '#ops/certificates/store-users.ts';
+import { storeUser } from '#plan/access/access-roles.ts';
 import {
   boundToInviter,
   describeRoles,
@@ -16,6 +18,7 @@ import {
 } from '#plan/access/credentials.ts';
 import type { RoleBinding } from '#plan/access/principal.ts';
 import { type LoginMethod, methodsOf, stateOf, type UserState } from '#plan/access/users.ts';
+import { authorityLifetimeMs } from '#plan/certificates/lifetime.ts';
 import { deleteEndedDevices } from '#store/access/devices.ts';
 import {
   checkedRoles,
@@ -154,6 +157,18 @@ export async function setUserRoles(
   return { name, roles: user.roles, remaining };
 }
 
+export interface RemoveOptions {
+  name: string;
+  /** Also revokes the pipeline tokens that the user has created, and its certificate for the store. */
+  revokeCreated?: boolean | undefined;
+}
+
+/** What a user has left. */
+export interface RemovedUser extends RemainingAccess {
+  /** The name of the certificate for the store that `revokeCreated` has revoked. */
+  revoked_certificate?: string;
+}
+
 /**
  * Disables a user: ends its password, passkeys, sessions, personal tokens and devices. Only a new invitation enables it
  * again. Throws `not_found`, and `conflict` for the last admin.
@@ -161,26 +176,78 @@ export async function setUserRoles(
  */
 export async function disableUser(
   context: CredentialsContext,
-  { name }: { name: string },
-): Promise<RemainingAccess & EndedDevices> {
+  options: RemoveOptions,
+): Promise<RemovedUser & EndedDevices> {
+  const { name } = options;
   const devices = await readDevicesOf(context, name);
   await changeUser(context, name, 'user_disabled', (before) => ({ ...requireUser(name, before), disabled: true }));
   await deleteEndedDevices(context, context.logins.holder.user);
-  return { ...(await remainingAccess(context, { user: name, kept: [] })), ...devices };
+  return { ...(await settleCreated(context, options)), ...devices };
 }
 
 /**
- * Deletes a disabled user, whose name is then free. Throws `not_found`, and `conflict` for an enabled one.
+ * Deletes a disabled user, whose name is then free. `revokeCreated` also works for a user that is deleted already.
+ * Throws `not_found`, and `conflict` for an enabled one.
  * @role admin, changes
  */
-export async function deleteUser(context: CredentialsContext, { name }: { name: string }): Promise<{ name: string }> {
-  await changeUser(context, name, 'user_deleted', (before) => {
-    if (requireUser(name, before).disabled) return undefined;
-    throw new PhotonError('conflict', `${name} is not disabled`, {
-      next: advise`First run: ${commandFor('disableUser', { name })}`,
+export async function deleteUser(
+  context: CredentialsContext,
+  options: RemoveOptions,
+): Promise<RemovedUser & { name: string }> {
+  const { name } = options;
+  checkAdmin(context);
+  checkName(name, 'user');
+  const isDeleted = !(await context.logins.credentials.users.find(name));
+  const { certificate, tokens } = await remainingAccess(context, { user: name, kept: [] });
+  const revokesOnly = isDeleted && options.revokeCreated && (certificate !== undefined || tokens.length > 0);
+
+  if (!revokesOnly)
+    await changeUser(context, name, 'user_deleted', (before) => {
+      if (requireUser(name, before).disabled) return undefined;
+      throw new PhotonError('conflict', `${name} is not disabled`, {
+        next: advise`First run: ${commandFor('disableUser', { name })}`,
+      });
     });
-  });
-  return { name };
+  return { name, ...(await settleCreated(context, options)) };
+}
+
+/** Returns the access that a user without a login has left. With `revokeCreated`, first revokes what it can. */
+async function settleCreated(
+  context: CredentialsContext,
+  { name, revokeCreated }: RemoveOptions,
+): Promise<RemovedUser> {
+  const readRemaining = () => remainingAccess(context, { user: name, kept: [] });
+  const { certificate, ...remaining } = await readRemaining();
+  if (!revokeCreated) return { ...remaining, ...(certificate !== undefined && { certificate }) };
+
+  // The certificate comes first, because it can create further tokens.
+  if (certificate !== undefined) await revokeCertificate(context, certificate);
+  const { tokens, ...others } = await readRemaining();
+  const ids = tokens.map(({ id }) => id);
+  await revokeTokens(context, ids);
+  return {
+    ...others,
+    tokens: [],
+    ended_tokens: tokens.map(({ user }) => user),
+    ...(certificate !== undefined && { revoked_certificate: certificate }),
+  };
+}
+
+async function revokeCertificate(context: CredentialsContext, name: string): Promise<void> {
+  const client = { kind: 'operator', name } as const;
+  // etcd checks no revocation, so its user must be deleted.
+  await context.logins.storeUsers?.revoke(client);
+  const lastExpiryMs = context.clock.now() + authorityLifetimeMs;
+  await revokeStoreCertificates(context, storeUser(context.clusterId, client), lastExpiryMs);
+}
+
+/** Revokes tokens. One that the caller's own access depends on comes last, and takes its descendants with it. */
+async function revokeTokens(context: CredentialsContext, ids: readonly string[]): Promise<void> {
+  const { credentials, holder } = context.logins;
+  const { tokens: lineage = [] } = await lineageOf(context);
+  const unrelated = ids.filter((id) => !lineage.includes(id));
+  const oldestOwn = lineage.filter((id) => ids.includes(id)).slice(0, 1);
+  for (const id of [...unrelated, ...oldestOwn]) await credentials.delete({ type: 'token', id }, holder.user);
 }
 
 /**
@@ -188,17 +255,22 @@ export async function deleteUser(context: CredentialsContext, { name }: { name: 
  * Throws unless the caller is an admin: with direct access to the store, nothing else checks that.
  */
 async function changeUser<U extends User | undefined>(
-  { logins: { credentials, holder } }: CredentialsContext,
+  context: CredentialsContext,
   name: string,
   action: string,
   decide: (before: User | undefined) => U,
 ): Promise<U> {
-  if (!manages(holder, [{ role: 'admin' }]))
-    throw new PhotonError('api_denied', `this needs the role admin, and you are ${describeRoles(holder.roles)}`, {
-      next: "Log in as an admin, or run the command as root on a controller's machine",
-    });
+  const { credentials, holder } = context.logins;
+  checkAdmin(context);
   checkName(name, 'user');
   return credentials.users.change(name, holder.user, action, decide);
+}
+
+function checkAdmin({ logins: { holder } }: CredentialsContext): void {
+  if (manages(holder, [{ role: 'admin' }])) return;
+  throw new PhotonError('api_denied', `this needs the role admin, and you are ${describeRoles(holder.roles)}`, {
+    next: "Log in as an admin, or run the command as root on a controller's machine",
+  });
 }
 
 function requireUser(name: string, user: User | undefined): User {

@@ -212,7 +212,7 @@ export class Credentials {
       .flatMap((entry) => (entry?.ok && entry.kind === 'credential' ? [entry.entry] : []));
   }
 
-  async delete({ id, type }: Credential, actor: string): Promise<void> {
+  async delete({ id, type }: Pick<Credential, 'id' | 'type'>, actor: string): Promise<void> {
     for (let attempt = 0; attempt < attempts; attempt++) {
       const entry = await this.find(type, id);
       if (

@@ -180,6 +180,10 @@ test('an invited user logs in with a password, and is refused once an admin has 
   assert.match(await asAdmin('user set-roles bert viewer'), /^0 bert is viewer\n.*stay valid.*pipeline\/ci/s);
   assert.match(await asAdmin('user disable bert'), /^0 user bert disabled.*pipeline\/ci +viewer +ci .* bert\n$/s);
   assert.match(await run('auth whoami', { env }), /^1 .*unknown, expired or revoked/);
+
+  const adminEnv = { ...env, PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token };
+  assert.match(await run('user disable bert', { env: adminEnv, answers: ['y'] }), /^0 .*are revoked: pipeline\/ci/s);
+  assert.doesNotMatch(await asAdmin('user token list'), /pipeline\/ci .* bert/);
 });
 
 test('contexts are private files, and commands and completion use the current one until its logout', async () => {

@@ -89,6 +89,35 @@ test("an admin's session ends if its certificate gets the role operator, and an 
   }
 });
 
+test('disabling and deleting a user revoke its tokens and its certificate on request, through the API and directly', async () => {
+  const as = (name: string): string[] => ['--config', join(cluster.dir, name, 'config.toml')];
+  await credentials('--name', 'root', '--role', 'admin', '--out', join(cluster.dir, 'root'));
+  const throughApi = await logIn(cluster, 'admin');
+
+  for (const [name, admin, verb] of [
+    ['ines', throughApi, 'disable'],
+    ['jon', as('root'), 'delete'],
+  ] as const) {
+    await must([...admin, 'user', 'invite', name, '--role', 'operator']);
+    await credentials('--name', name, '--role', 'operator', '--out', join(cluster.dir, name));
+    await must([...as(name), 'user', 'token', 'create', '--role', 'viewer', '--name', `of-${name}`]);
+    const access = async (): Promise<boolean[]> => [
+      (await must([...admin, 'user', 'token', 'list'])).includes(`of-${name}`),
+      (await cluster.ctl([...as(name), 'get', 'node'])).code === 0,
+      (await credentials('--list')).includes(name),
+    ];
+
+    if (verb === 'delete') await must([...admin, 'user', 'disable', name]);
+    const { stderr } = await cluster.ctl([...admin, 'user', verb, name]);
+    assert.match(stderr, new RegExp(`To revoke all of them: photoncloud-ctl user ${verb} ${name} --revoke-created`));
+    assert.deepEqual(await access(), [true, true, true]);
+
+    const revoked = await must([...admin, 'user', verb, name, '--revoke-created']);
+    assert.match(revoked, /are revoked: pipeline\/of-\w+\nIts certificate for the store is revoked/);
+    assert.deepEqual(await access(), [false, false, false]);
+  }
+});
+
 test('the built controller converts compose files in its worker, and outlives one that exhausts it', async () => {
   const url = new URL(operationPath('convertBundle'), await must(['dashboard']));
   const authorization = `Bearer ${await must(['user', 'token', 'create', '--role', 'viewer', '--name', 'reader'])}`;

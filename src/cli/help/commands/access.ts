@@ -63,9 +63,12 @@ export const accessTexts: CommandTexts = {
   },
   'user disable': {
     summary: "revoke a user's access",
-    text: "End a user's login, sessions and personal tokens, and list the access that stays.",
+    text: "End a user's login, sessions and personal tokens, and offer to revoke the access that it has created.",
     args: user,
-    examples: { 'Lock out a user that has left': 'user disable anna' },
+    examples: {
+      'Lock out a user that has left': 'user disable anna',
+      'Also revoke the tokens that it has created': 'user disable anna --revoke-created',
+    },
   },
   'user delete': {
     summary: 'delete a disabled user',

@@ -5,7 +5,7 @@ import { describeRoles, type Roles, useCurrentUser } from '#dashboard/api/curren
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { CopyField, TextField } from '#dashboard/ui/fields.tsx';
+import { CheckField, CopyField, TextField } from '#dashboard/ui/fields.tsx';
 import { Empty, Page } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
@@ -115,6 +115,14 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
   const [roles, setRoles] = useState(user.roles);
   // The dialog with the remaining access must outlast the new state.
   const [isDisabling, setDisabling] = useState(false);
+  const [revokeCreated, setRevokeCreated] = useState(false);
+  const revokeField = (
+    <CheckField
+      label={`Also revoke the pipeline tokens that ${name} has created, and their certificate for the store`}
+      checked={revokeCreated}
+      onChange={setRevokeCreated}
+    />
+  );
   const subject = `user/${name}`;
   return (
     <div className="user-actions">
@@ -155,10 +163,13 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           look="danger"
           title={`Disable ${name}`}
           operation="disableUser"
-          input={{ name }}
+          input={{ name, revokeCreated }}
           changes={[{ subject, action: 'update', notes: [endsLogin, 'only a new invitation enables the user again'] }]}
-          command={commandLine('disableUser', { name })}
-          onOpen={() => setDisabling(true)}
+          command={commandLine('disableUser', { name, revokeCreated })}
+          onOpen={() => {
+            setDisabling(true);
+            setRevokeCreated(false);
+          }}
           onClose={() => setDisabling(false)}
           showResult={(remaining) => (
             <>
@@ -166,7 +177,9 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
               <Remaining name={name} {...remaining} />
             </>
           )}
-        />
+        >
+          {revokeField}
+        </Action>
       )}
       {user.state === 'disabled' && (
         <Action
@@ -174,12 +187,15 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           look="danger"
           title={`Delete ${name}`}
           operation="deleteUser"
-          input={{ name }}
+          input={{ name, revokeCreated }}
           changes={[
             { subject, action: 'delete', notes: ['the audit log keeps its records, and a new user can get this name'] },
           ]}
-          command={commandLine('deleteUser', { name })}
-        />
+          command={commandLine('deleteUser', { name, revokeCreated })}
+          onOpen={() => setRevokeCreated(false)}
+        >
+          {revokeField}
+        </Action>
       )}
     </div>
   );

@@ -42,6 +42,9 @@ export function Remaining({ name, ...remaining }: { name: string } & ResultOf<'d
           <p>You can revoke them in API tokens on the page Users.</p>
         </Notice>
       )}
+      {remaining.revoked_certificate && (
+        <Notice tone="warn" title={`The certificate of ${name} for the store is revoked`} />
+      )}
       {certificate && (
         <Notice tone="warn" title={`The certificate of ${name} for the store stays valid`}>
           <p>To revoke it, you need a terminal on a controller's machine, as root:</p>

@@ -296,7 +296,8 @@ test('the warnings of public and readable passwords come after the plan, and an 
     'services:\n  web:\n    image: notes:1\n    command: serve $KEY\n    environment:\n      DB_PASSWORD: public\n';
   const files = {
     'blueprints/notes/docker-compose.yml': compose,
-    'blueprints/notes/template.toml': '[config.env]\nKEY = "${password}"',
+    'blueprints/notes/template.toml':
+      '[variables]\nsecret = "${password:24}"\n[config.env]\nPASSWORD = "${secret}"\nKEY = "${password}"',
   };
   git.push(url, { ...catalogFiles(), ...files });
   await ctl(context, 'app', 'catalog', 'update');

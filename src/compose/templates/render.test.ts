@@ -268,6 +268,42 @@ test('an update keeps the password that the data has, whether it was generated o
   assert.equal(passwordOf(render('', stack(1), { known }), known), 'Mine');
 });
 
+test('a setting keeps its generated value if an update renames its variable, or inserts a value above it', () => {
+  const withFile = (variable: string, settings: string[]): string =>
+    `[variables]\n${variable} = "\${password}"\n[config.env]\nDB = "\${${variable}}"\n[[config.mounts]]\nfilePath = "app.conf"\n` +
+    `content = '''\n${settings.map((name) => `[${name}]\nkey = \${password}\n`).join('')}'''\n`;
+  let known = {};
+  let last: Rendered | undefined;
+  const deploy = (toml: string, seed: string) => {
+    last = render(toml, web, { known, seed: seed.repeat(32), ...(last && { previous: { bundle: last.bundle } }) });
+    known = { ...known, ...last.variables };
+    const file = Object.entries(last.bundle.files).find(([path]) => path.endsWith('app.conf'))?.[1].text ?? '';
+    const settings = [...file.matchAll(/\[(\w+)\]\nkey = (\w+)/g)].map(([, name = '', key]) => [name, key]);
+    return { ...Object.fromEntries(settings), db: envOf({ ...last, variables: known })['DB'] } as Record<
+      string,
+      string
+    >;
+  };
+
+  const installed = deploy(withFile('old', ['store', 'mail']), 'a');
+  const { cache, ...kept } = deploy(withFile('renamed', ['cache', 'store', 'mail']), 'b');
+  assert.deepEqual(kept, installed);
+  assert.ok(cache && !Object.values(installed).includes(cache));
+  assert.deepEqual(deploy(withFile('renamed', ['cache', 'store', 'mail']), 'c'), { ...installed, cache });
+});
+
+test('an update whose new value may replace a password is refused, until the user gives that value', () => {
+  const toml = (setting: string, value: string): string => `[config.env]\n${setting} = "${value}"\n`;
+  for (const installed of [render(toml('DB_KEY', 'well-known')), render(toml('OLD_KEY', '${password}'))]) {
+    const update = (given = {}) =>
+      render(toml('DB_KEY', '${password}'), web, { known: { ...installed.variables, ...given }, previous: installed });
+    assert.throws(update, { code: 'conflict', message: /would generate generated_DB_KEY in place of/ });
+
+    const given = { generated_DB_KEY: 'previous' };
+    assert.equal(envOf({ ...update(given), variables: given })['DB_KEY'], 'previous');
+  }
+});
+
 test('a generated password in a command is named, whatever its variable is called', () => {
   const toml = '[config.env]\nURI = "db://a:${password}@db"\nMAIL = "${email}"\nOTHER = "${password}"';
   assert.deepEqual(render(toml, `${web}    command: serve $URI $MAIL\n`).readable, ['generated_URI']);

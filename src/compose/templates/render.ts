@@ -17,6 +17,7 @@ import type { TlsDefaults } from '#plan/ingress/cluster/https.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { isolationOf, refuseUnconfined, withoutRandomPorts } from './confine.ts';
 import { Hosts } from './hosts.ts';
+import { keptNames, refuseReplacedValues, withNames } from './kept-values.ts';
 import { diffFiles, mergeFiles, nameOf, type Side } from './merge.ts';
 import { replacePasswords } from './passwords.ts';
 import { directory, filesDirectory, invalidTemplate, root, type Template, type TemplateTexts } from './template.ts';
@@ -76,38 +77,20 @@ const composeFile = 'docker-compose.yml';
 /**
  * Turns a catalog's template into a compose bundle with routes and generated passwords, and summarizes what the app
  * needs. For an update, it merges the user's edits into the new files. Throws `invalid_argument` for an unusable
- * template, and `conflict` if the user and the template have changed the same lines.
+ * template, and `conflict` if the user and the template have changed the same lines, or if a new value may replace
+ * a password.
  */
 export function renderTemplate(input: RenderInput): Rendered {
   const { known, stack } = input;
   const previous = input.previous?.isDeleted ? undefined : input.previous;
-  const installedTemplateText = Object.values(input.previous?.bundle.template_files ?? {}).join('\n');
-  const { compose: plain, fixed, template } = replacePasswords(input.template, known, installedTemplateText);
-  const chosenHosts = chooseHosts(template, input);
-  const hosts = new Hosts(template, chosenHosts, input.cluster, input.baseDomain);
-  const { diverging, taken } = sharedValuesOf(template, input, new Expander(template.variables, input, hosts));
-  const expander = new Expander(template.variables, { ...input, known: { ...taken, ...known } }, hosts);
-  const compose = template.domains.length > 0 ? withoutRandomPorts(plain, parseTemplate(plain)) : plain;
-  // Only the text that is deployed counts: a changed line may define other keys too.
-  const documents = parseTemplate(compose);
-  refuseUnconfined(documents);
-  const isolation = isolationOf(documents);
-  const env = envFileOf(template, expander);
-  const mounts = [...template.mounts].map(
-    ([path, text]) => [filesDirectory + path, expander.expand(text, path.slice(1))] as const,
-  );
-  const routes = hosts.routes((host) => expander.expand(host, 'host'));
-  const names = [composeFile, ...(isolation === undefined ? [] : [isolationFile])];
-  // Otherwise Docker Compose would name the exports of all apps after their directory.
-  const variables = { COMPOSE_PROJECT_NAME: stack };
-  const routed = withRoutes({ names, directory, env_files: [], profiles: [], variables, files: {} }, routes);
-  const templateFiles = {
-    [`${directory}/${composeFile}`]: compose,
-    [`${directory}/.env`]: env,
-    ...(isolation !== undefined && { [`${directory}/${isolationFile}`]: isolation }),
-    ...textsOf(routed),
-    ...Object.fromEntries(mounts),
-  };
+  const installed = input.previous?.bundle.template_files ?? {};
+  const byDefault = expandTemplate(input, new Map());
+  const kept = keptNames(installed, byDefault.templateFiles, known);
+  const expanded = kept.size > 0 ? expandTemplate(input, kept) : byDefault;
+  const { chosenHosts, diverging, expander, fixed, routed, routes, taken, template, templateFiles } = expanded;
+  const generated = Object.keys(expander.values).filter((name) => !Object.hasOwn({ ...taken, ...known }, name));
+  if (previous) refuseReplacedValues(installed, templateFiles, generated);
+
   const values = { ...known, ...expander.values };
   const base = withGeneratedValues(previous?.bundle.template_files ?? {}, values);
   const unedited = withGeneratedValues(templateFiles, values);
@@ -142,6 +125,47 @@ export function renderTemplate(input: RenderInput): Rendered {
     changes: previous ? diffFiles(previous.bundle.template_files ?? {}, templateFiles) : [],
     refused: conversion.findings.filter(({ effect }) => effect === 'refused'),
   };
+}
+
+/**
+ * Expands the texts of a template to its files, which refer to generated values by name. `valueNames`: as for
+ * `Expander`.
+ */
+function expandTemplate(input: RenderInput, valueNames: ReadonlyMap<string, string>) {
+  const { known, stack } = input;
+  const installedTemplateText = Object.values(input.previous?.bundle.template_files ?? {}).join('\n');
+  const { compose: replaced, fixed, template } = replacePasswords(input.template, known, installedTemplateText);
+  const plain = withNames(replaced, valueNames);
+  const chosenHosts = chooseHosts(template, input);
+  const hosts = new Hosts(template, chosenHosts, input.cluster, input.baseDomain);
+  const { diverging, taken } = sharedValuesOf(
+    template,
+    input,
+    new Expander(template.variables, input, hosts, valueNames),
+  );
+  const expander = new Expander(template.variables, { ...input, known: { ...taken, ...known } }, hosts, valueNames);
+  const compose = template.domains.length > 0 ? withoutRandomPorts(plain, parseTemplate(plain)) : plain;
+  // Only the text that is deployed counts: a changed line may define other keys too.
+  const documents = parseTemplate(compose);
+  refuseUnconfined(documents);
+  const isolation = isolationOf(documents);
+  const env = envFileOf(template, expander);
+  const mounts = [...template.mounts].map(
+    ([path, text]) => [filesDirectory + path, expander.expand(text, path.slice(1))] as const,
+  );
+  const routes = hosts.routes((host) => expander.expand(host, 'host'));
+  const names = [composeFile, ...(isolation === undefined ? [] : [isolationFile])];
+  // Otherwise Docker Compose would name the exports of all apps after their directory.
+  const variables = { COMPOSE_PROJECT_NAME: stack };
+  const routed = withRoutes({ names, directory, env_files: [], profiles: [], variables, files: {} }, routes);
+  const templateFiles = {
+    [`${directory}/${composeFile}`]: compose,
+    [`${directory}/.env`]: env,
+    ...(isolation !== undefined && { [`${directory}/${isolationFile}`]: isolation }),
+    ...textsOf(routed),
+    ...Object.fromEntries(mounts),
+  };
+  return { chosenHosts, diverging, expander, fixed, routed, routes, taken, template, templateFiles };
 }
 
 /** Returns the host names that the user has given. Without any, a web app gets its name below the base domain. */

@@ -1,7 +1,7 @@
 // Replaces the variables and helpers in the texts of a template, such as `${db_password}` and `${password:32}`.
 // Guarantees: a text refers to a generated value by the name of a variable, and never contains it. That name depends
-// only on the variable or file with the helper, and on the number of helpers before it there. Results are limited in
-// size.
+// only on the variable or file with the helper, and on the number of helpers before it there, unless `names` replaces it.
+// Results are limited in size.
 import { createHash, createHmac } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -52,12 +52,21 @@ export class Expander {
   readonly values: Record<string, string> = {};
   readonly #variables: ReadonlyMap<string, string>;
   readonly #sources: Sources;
+  readonly #names: ReadonlyMap<string, string>;
+  readonly #defaultNames = new Set<string>();
   readonly #hosts: Hosts;
   readonly #expanded = new Map<string, string>();
   readonly #inProgress = new Set<string>();
   #characters = 0;
 
-  constructor(variables: ReadonlyMap<string, string>, sources: Sources, hosts: Hosts) {
+  /** `names`: those that generated values have in place of their default ones. */
+  constructor(
+    variables: ReadonlyMap<string, string>,
+    sources: Sources,
+    hosts: Hosts,
+    names: ReadonlyMap<string, string>,
+  ) {
+    this.#names = names;
     this.#variables = variables;
     this.#sources = sources;
     this.#hosts = hosts;
@@ -127,9 +136,10 @@ export class Expander {
     const generate = this.#generator(helper, argument);
     if (!generate) return undefined;
     const baseName = `generated_${owner.replaceAll(/\W+/g, '_').slice(0, 100)}`;
-    let name = baseName;
-    for (let number = 2; name in this.values; number++) name = `${baseName}_${number}`;
-    if (Object.keys(this.values).length >= 200) throw invalidTemplate('it generates more than 200 values');
+    let defaultName = baseName;
+    for (let number = 2; this.#defaultNames.has(defaultName); number++) defaultName = `${baseName}_${number}`;
+    if (this.#defaultNames.add(defaultName).size > 200) throw invalidTemplate('it generates more than 200 values');
+    const name = this.#names.get(defaultName) ?? defaultName;
     const bytes = (outputLength: number): Buffer =>
       createHash('shake256', { outputLength }).update(`${name} ${this.#sources.seed}`).digest();
     this.values[name] = this.#sources.known[name] ?? generate(bytes);

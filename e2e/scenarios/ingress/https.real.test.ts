@@ -197,6 +197,23 @@ test('a certificate that Caddy cannot load, or that names another host, changes 
   await serialsOf('shop.example', acme.root);
 });
 
+test('an expired certificate replaces none of a route, and fails the wait for a new route', async (t) => {
+  const openssl = new OpensslWorkshop();
+  t.after(() => openssl.close());
+  const terms = { endDate: '20210101000000Z', extensions: ['subjectAltName = DNS:*.wild.example, DNS:old.example'] };
+  const { certPem, keyPem } = openssl.certificate(undefined, terms);
+  const refused = await front.cluster.ctl(['secret', 'set', 'wildcard', '--from-file', '-'], certPem + keyPem);
+  assert.match(refused.stderr, /it expired 2021-01-01/);
+
+  await setSecret('expired', certPem + keyPem);
+  const routes = [{ host: 'old.example', tls: 'secret', tls_secret: 'expired' }];
+  await eventually(front.cluster, 'a wait that names the certificate', async () => {
+    const out = await front.deploy('lost', { routes }, '5s');
+    assert.notEqual(out.code, 0, out.stdout);
+    return worded(/old\.example lacks its current certificate: it has expired/).test(out.stdout + out.stderr);
+  });
+});
+
 test('if a second service uses the same host, apply --wait fails and the first service keeps its route', async () => {
   const out = await front.deploy('copy', { routes: [{ host: 'shop.example' }] });
   assert.equal(out.code, 1, `${out.stdout}${out.stderr}`);

@@ -29,7 +29,7 @@ export interface Front {
    * Deploys the demo app on node-3. The ACME server waits until every node has the routes, as a failed order is retried
    * only after a minute.
    */
-  deploy(name: string, fields: Manifest): Promise<Output>;
+  deploy(name: string, fields: Manifest, wait?: string): Promise<Output>;
   /** The rows of `tls list` for a host, once it has this state on all nodes with an agent. */
   reaches(host: string, state: HostCertificate['state']): Promise<HostCertificate[]>;
 }
@@ -77,7 +77,7 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
     cluster,
     acme,
     passedOn,
-    deploy: (service, fields) => {
+    deploy: (service, fields, wait = '300s') => {
       const run = { driver: 'process', command: [process.execPath, demoAppPath] };
       const record = {
         kind: 'Service',
@@ -86,7 +86,7 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
       };
       acme.program.signal('SIGSTOP');
       return cluster
-        .ctl(['apply', '--wait=300s', '-f', '-'], JSON.stringify(record))
+        .ctl(['apply', `--wait=${wait}`, '-f', '-'], JSON.stringify(record))
         .finally(() => acme.program.signal('SIGCONT'));
     },
     reaches: (host, state) =>

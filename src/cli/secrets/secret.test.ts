@@ -7,6 +7,8 @@ import type { Grant, Run, SecretUse, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
+import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
+import { generateKey } from '#pki/x509/keys.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
@@ -151,6 +153,25 @@ test('apply refuses a missing secret of a route, and list shows the service of t
     await expect(run(context, ['secret', 'list']), 0, /USED BY\ntoken .* web\n$/);
     await expect(run(context, ['secret', 'delete', 'token']), 4, /in use by service\/web/);
   }
+});
+
+test("the secret of a route's certificate takes only a current one for its host, with its key", async () => {
+  const context = await cluster();
+  const yearAgo = context.clock.now() - 365 * 86_400_000;
+  const ca = readRouteCa(createRouteCa('demo', yearAgo));
+  const { privateKey: publicKey, privateKeyPem: key } = generateKey();
+  const certificateFor = (host: string, now = context.clock.now()) => issueForRoute(ca, { host, publicKey, now });
+  const routes = [{ host: 'www.shop.org', tls: 'secret', tls_secret: 'token' }];
+  await set(context, certificateFor('www.shop.org') + key);
+  await apply(context, [{ ...serviceOf('web', {}, { secrets: [] }), protocol: 'http', ports: { http: 80 }, routes }]);
+
+  for (const [value, problem] of [
+    [certificateFor('www.shop.org'), /must have a certificate and its unencrypted key/],
+    [certificateFor('www.shop.org', yearAgo) + key, /it expired /],
+    [certificateFor('shop.org') + key, /it does not name www.shop.org; nothing was written/],
+  ] as const)
+    await expect(set(context, value), 2, problem);
+  await expect(set(context, certificateFor('*.shop.org') + key), 0, /token updated/);
 });
 
 test('a second set completes an interrupted one', async () => {

@@ -69,3 +69,8 @@ export function caddyAddressesOf(table: IngressTable, { listen }: { listen: read
   if (table.routes.length === 0 && !table.dashboard && !table.floating) return [];
   return table.listen.length > 0 ? table.listen : [...listen];
 }
+
+/** Checks whether a certificate with these names is valid for a host, also by a wildcard. */
+export function coversHost(names: readonly string[], host: string): boolean {
+  return [host, host.replace(/^[^.]+/, '*')].some((name) => names.includes(name));
+}

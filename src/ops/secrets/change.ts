@@ -2,6 +2,7 @@
 // Guarantees: checks all services and their grants before it stores a value. The same call again completes an
 // interrupted one.
 import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import {
   isOfDeployment,
@@ -12,7 +13,7 @@ import {
   secretTitle,
   type SecretVersionId,
 } from '#model/secrets/secrets.ts';
-import { type Change, type PlannedChange, grantSubject } from '#ops/write/change.ts';
+import { type Change, type PlannedChange, grantSubject, isService } from '#ops/write/change.ts';
 import { type Manifest, manifestOf } from '#ops/write/manifest.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
@@ -27,6 +28,7 @@ import { secretsOf } from '#plan/secrets/consumers.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { isOneOff } from '#model/jobs/one-off.ts';
 import type { Secrets } from '#ops/core/secret-values.ts';
+import { checkRouteCertificate } from './route-certificates.ts';
 
 /** What `writeSecrets` writes. */
 export interface SecretsPlan {
@@ -37,7 +39,8 @@ export interface SecretsPlan {
 
 /**
  * Plans new values of secrets: their versions, the changes of `manifests`, and the updates of all other services that
- * use them. Writes nothing. Throws `invalid_argument` for a secret of a deployment, and as `planChanges` and `Secrets`.
+ * use them. Writes nothing. Throws `invalid_argument` for a secret of a deployment or an unusable certificate of a
+ * route, and as `planChanges` and `Secrets`.
  */
 export async function planSecrets(
   context: OpContext,
@@ -65,15 +68,21 @@ export async function planSecrets(
   );
   const supplied = values.map(({ name, scope, version }) => ({ scope, name, version }));
   const newVersions = new Map(supplied.map((secret) => [secretKey(secret), secret.version]));
-  const consumers = (await readEntries(context, 'service')).flatMap(
-    ({ key, modRevision: readAt, record: service }): Manifest[] => {
-      if (isOneOff(service) || manifests.some((manifest) => manifest.key === key)) return [];
-      if (!secretsOf(service).some((used) => newVersions.has(secretKey(used)))) return [];
-      const updated = withVersions(service, (used) => newVersions.get(secretKey(used)));
-      return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isUnreviewed: true }];
-    },
-  );
+  const stored = await readEntries(context, 'service');
+  const consumers = stored.flatMap(({ key, modRevision: readAt, record: service }): Manifest[] => {
+    if (isOneOff(service) || manifests.some((manifest) => manifest.key === key)) return [];
+    if (!secretsOf(service).some((used) => newVersions.has(secretKey(used)))) return [];
+    const updated = withVersions(service, (used) => newVersions.get(secretKey(used)));
+    return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isUnreviewed: true }];
+  });
   const documentChanges = await planChanges(context, manifests, { supplied });
+  const services = [
+    ...stored.flatMap(({ key, record }) => (manifests.some((manifest) => manifest.key === key) ? [] : record)),
+    ...documentChanges.filter(isService).map(({ record }) => record as Service),
+  ];
+  for (const value of values)
+    if (value.version !== value.current) checkRouteCertificate(value, services, context.clock.now());
+
   const consumerChanges = await planChanges(context, consumers, { supplied, whole: true });
   return { values, changes: [...documentChanges, ...consumerChanges] };
 }

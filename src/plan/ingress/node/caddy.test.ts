@@ -197,14 +197,15 @@ test('a challenge for the dashboard reaches only control-plane machines, and wit
 const unusableOf = (snapshot: NodeSnapshot) =>
   unusableCertificates(snapshot, withSecret, desiredPems(withSecret, snapshot.caddy));
 
-test('a host is reported until it has a certificate with its name', () => {
+test('a host is reported until it has a current certificate with its name', () => {
   const unusableWith = (secrets: Map<string, string>) =>
     unusableOf(serving({ listen: secure, table: withSecret, secrets }));
   assert.deepEqual(unusableWith(new Map()), [{ host: wiki.host, problem: 'it has not arrived yet' }]);
   assert.deepEqual(unusableWith(cached({ names: ['other.com'] })), [
     { host: wiki.host, problem: 'secret/shop/cert is for other names' },
   ]);
-  assert.deepEqual(unusableWith(cached()), []);
+  assert.deepEqual(unusableWith(cached({ notAfterMs: -1 })), [{ host: wiki.host, problem: 'it has expired' }]);
+  assert.deepEqual(unusableWith(cached({ notAfterMs: 2 ** 50 })), []);
 });
 
 test('a host is not reported while its previous certificate serves: after a failed renewal, or a restart of the agent', () => {

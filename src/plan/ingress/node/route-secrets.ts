@@ -3,6 +3,7 @@
 // certificate that clients do not trust never replaces the one of a host with `tls: acme`.
 import type { IngressTable } from '#model/core/generated.ts';
 import { isCertificateSecret } from '#model/ingress/dns-certificates.ts';
+import { coversHost } from '#model/ingress/routes.ts';
 import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { backdateMs, leafLifetimeMs } from '#plan/certificates/lifetime.ts';
 import type { CaddySnapshot, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
@@ -16,6 +17,8 @@ export interface RouteCertificate {
   certificate: string;
   key: string;
   names: string[];
+  /** Only for one from a secret. */
+  notAfterMs?: number;
   /** Its chain leads to a root of the machine or of the ACME server. */
   isTrusted: boolean;
 }
@@ -169,10 +172,6 @@ export function loadedPems(
   return [...pems.values()];
 }
 
-function isFor({ names }: RouteCertificate, { host }: SecuredHost): boolean {
-  return [host, host.replace(/^[^.]+/, '*')].some((name) => names.includes(name));
-}
-
 /** Returns why a host with `tls: internal` or `secret` lacks its current certificate. */
 export function certificateProblem({ caddy, waits }: NodeSnapshot, host: SecuredHost): string | undefined {
   if (caddy.mode !== 'managed') return `tls ${host.tls} needs a managed Caddy`;
@@ -184,11 +183,12 @@ export function certificateProblem({ caddy, waits }: NodeSnapshot, host: Secured
   if (!cached || !caddy.table) return undefined;
   const displaced = displacedBy(cached, host, caddy.table);
   if (displaced) return `${title} is not from a trusted CA, and also names ${displaced}, which has tls acme`;
-  return isFor(cached, host) ? undefined : `${title} is for other names`;
+  return coversHost(cached.names, host.host) ? undefined : `${title} is for other names`;
 }
 
 /**
- * Returns the hosts that lack an own or internal certificate with their name. `pems`: what Caddy loads. A failed
+ * Returns the hosts that lack an own or internal certificate with their name, or whose own one has expired.
+ * `pems`: what Caddy loads. A failed
  * renewal does not count: the previous certificate still serves, and a deployment could not repair it.
  */
 export function unusableCertificates(
@@ -198,16 +198,22 @@ export function unusableCertificates(
 ): { host: string; problem: string }[] {
   const { caddy } = snapshot;
   const tags = new Set(pems.flatMap((pem) => pem.tags));
+  // The cluster renews the certificates that it has ordered.
+  const hasExpired = (secured: SecuredHost): boolean =>
+    !isCertificateSecret(secured.secret) &&
+    (cachedCertificate(caddy, secured)?.notAfterMs ?? Infinity) <= snapshot.nowMs;
   const isUsable = (secured: SecuredHost): boolean => {
     // An external Caddy may have certificates of its own for private names.
     if (caddy.mode !== 'managed') return !secured.secret;
     const cached = cachedCertificate(caddy, secured);
-    return tags.has(secretKey(certificateId(secured))) && (!cached || isFor(cached, secured));
+    return tags.has(secretKey(certificateId(secured))) && (!cached || coversHost(cached.names, secured.host));
   };
   return loadedHosts(table)
-    .filter((host) => !isUsable(host))
+    .filter((host) => !isUsable(host) || hasExpired(host))
     .map((host) => ({
       host: host.host,
-      problem: shortProblem(certificateProblem(snapshot, host)) ?? 'it has not arrived yet',
+      problem:
+        shortProblem(certificateProblem(snapshot, host)) ??
+        (hasExpired(host) ? 'it has expired' : 'it has not arrived yet'),
     }));
 }

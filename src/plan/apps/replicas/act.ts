@@ -1,12 +1,13 @@
 // Step 3 for a managed service: acts on each of its slots, within the budget.
 // Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the
-// opposite order. Even then, its node first gets the new image.
+// opposite order, or the successor waits for a service that needs its port. Even then, its node first gets the new image.
 import { desiredOf, drainSecondsOf, hasSoleWriter } from '#model/apps/defaults.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/placement/node-usage.ts';
 import { endInstance, mayEnd } from '#plan/apps/services/ending.ts';
+import { starvedDependency } from '#plan/apps/services/dependencies.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { isExclusiveWriter } from '#plan/nodes/disconnect.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
@@ -146,7 +147,7 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
 
   // The living instances stay until their successor may start.
   const living = occupants.filter(({ state }) => state !== 'dead');
-  if (living.length > 0 && successorMustWait(pass, number)) return;
+  if (living.length > 0 && successorMustWait(pass, number)) return freePorts(pass, number, living);
   const stopsFirst = mustStopFirst(pass.managed, living);
   const serving = servingInstanceOf(living);
   if (stopsFirst && serving && waitsBeforeStop(pass, number, serving)) return;
@@ -172,6 +173,17 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
 /** Checks whether a slot's next instance waits for a dependency, its data or its node. If so, records the reason. */
 function successorMustWait(pass: Pass, slot: number): boolean {
   return waitsForDependency(pass, slot) || waitsForData(pass, slot) || waitsForNode(pass, slot);
+}
+
+/** Stops the outdated instances whose published ports keep a dependency of their successor from starting. */
+function freePorts(pass: Pass, slot: number, living: readonly Occupant[]): void {
+  const { managed } = pass;
+  if (managed.dependency()?.reason !== 'waiting_for_dependency') return;
+
+  for (const { view } of living.filter(({ state }) => state === 'outdated')) {
+    const starved = starvedDependency(managed.context.snapshot.tables, managed.service, view.assignment?.record);
+    if (starved !== undefined && !waitsBeforeStop(pass, slot, view)) stop(pass, view, `${starved} needs its port`);
+  }
 }
 
 /** Checks whether an instance stops now, without waiting until its successor is ready. */

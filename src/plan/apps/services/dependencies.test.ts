@@ -262,21 +262,24 @@ for (const [state, update] of [
     assert.deepEqual([cluster.status('db')?.rollout?.state, hasBegun()], [state, true]);
   });
 
-test('a dependency that needs the port of a service that waits for the job names that service, and starts again without the port', () => {
-  const cluster = new ModelCluster();
-  cluster.addNode('a');
+test('a service that waits for a job releases a port to the dependency of that job, but only if that has no other place', () => {
   const on = (port: number) => ({ publish: [{ host_port: port, port: 80 }] });
-  const db = { image: 'db:2', volumes: [{ source: 'data', target: '/data' }] };
-  cluster.put('service', serviceOf('db', { run: { ...db, image: 'db:1' } }));
-  cluster.put('service', serviceOf('web', { run: { image: 'web:1', ...on(8080) } }));
-  cluster.settle();
-  cluster.put('service', serviceOf('db', { run: { ...db, ...on(8080) } }));
-  const hasBegun = requestMigration(cluster);
-  cluster.put('service', serviceOf('web', { after: ['migrate'], run: { image: 'web:2', ...on(8081) } }));
-  cluster.settle();
-  assert.match(cluster.status('db')?.blocked[0]?.message ?? '', /port 8080 on a is used by web-0-/);
-  assert.equal(hasBegun(), false);
-  cluster.put('service', serviceOf('db', { run: db }));
-  cluster.settle();
-  assert.equal(hasBegun(), true);
+  const update = (volumes: { source: string; target: string }[], webPort: number) => {
+    const cluster = new ModelCluster();
+    cluster.addNode('a');
+    cluster.put('service', serviceOf('db', { run: { image: 'db:1', volumes } }));
+    cluster.put('service', serviceOf('web', { run: { image: 'web:1', ...on(8080) } }));
+    cluster.settle();
+    cluster.addNode('b');
+    cluster.put('service', serviceOf('db', { run: { image: 'db:2', volumes, ...on(8080) } }));
+    const hasBegun = requestMigration(cluster);
+    cluster.put('service', serviceOf('web', { after: ['migrate'], run: { image: 'web:2', ...on(webPort) } }));
+    let stopsEarly = false;
+    cluster.settle(200, ({ reason }) => (stopsEarly ||= reason.includes('db needs its port')));
+    return { db: cluster.assignments('db').map(({ node_id: node }) => node), stopsEarly, hasBegun: hasBegun() };
+  };
+  const data = [{ source: 'data', target: '/data' }];
+  assert.deepEqual(update(data, 8081), { db: ['a'], stopsEarly: true, hasBegun: true });
+  assert.deepEqual(update([], 8081), { db: ['b'], stopsEarly: false, hasBegun: true });
+  assert.partialDeepStrictEqual(update(data, 8080), { stopsEarly: false, hasBegun: false });
 });

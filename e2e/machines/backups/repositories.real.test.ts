@@ -65,10 +65,15 @@ test('a restored copy restores what it has inherited, and deletes no backup of t
   await clusterBackupOfNow(first);
   const ofOriginal = async (): Promise<string> => first.must(`ls ${root}/*-????????/_/notes/0/snapshots`);
   const inherited = await ofOriginal();
+  const password = /RESTIC_PASSWORD=(\S+)/.exec(await on.ctl(['backup', 'access', 'notes']))?.[1] ?? assert.fail();
+  const restic = `RESTIC_PASSWORD=${password} runuser -u far -- restic -r ${root}/*-????????/_/notes/0 --no-cache`;
   await first.must('systemctl stop photoncloud-agent');
+  const [, unknown] = /snapshot (\w{8}) saved/.exec(await first.must(`echo later | ${restic} backup --stdin`)) ?? [];
   const input = `${await first.read('/root/far')}${recoveryKey}`;
   await spare.must(`photoncloud-ctl install --restore ${target} --machines-are-off 2>&1`, { input });
-  await first.must('systemctl start photoncloud-agent');
+  // The restored cluster has no record of that backup, and has made none of its own yet.
+  await listed(spare, new RegExp(`${unknown} .* \\(unconfirmed\\)`));
+  await first.must(`rm ${root}/*-????????/_/notes/0/snapshots/${unknown}*; systemctl start photoncloud-agent`);
 
   // With one repository, `keep` would now delete both backups of the original.
   await savedBy(spare);

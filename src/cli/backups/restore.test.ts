@@ -135,7 +135,7 @@ test('if the agent does not respond after a restore, the command says that the p
   assert.match(context.printed.err, /^could not ask home for previous data: no response\. .* volume list$/m);
 });
 
-test('after a restore of the cluster, backup list says that it may be incomplete, until the next backup', async () => {
+test('after a restore of the cluster, backup list says that it may be incomplete, until a node has listed the target', async () => {
   const context = testContext();
   await putUpdatedService(context);
   const before = '2026-12-01T00:00:00Z';
@@ -169,4 +169,19 @@ test('after a restore of the cluster, backup list says that it may be incomplete
     assert.equal(await ctl(context, 'backup', 'list', 'notes'), 0);
     assert.equal(/^notes\/0: the target may have newer backups than these/m.test(context.printed.err), at === before);
   }
+
+  const later = { id: 'f0f0f0f0', at: '2026-12-01T12:00:00Z', content: 'files' };
+  await putAs(context, keyOf('demo', 'backup', 'notes', '0'), {
+    ...slot,
+    created_at: before,
+    saved_at: before,
+    snapshots: [{ id: '4bba301e', target: 'far', at: before }],
+    previous_repository: 'demo-00000000/_/notes/0',
+    later_snapshots: { target: 'far', found_at: after, snapshots: [later] },
+  });
+  context.printed.err = '';
+  assert.equal(await ctl(context, 'backup', 'list', 'notes'), 0);
+  assert.match(context.printed.out, /^f0f0f0f0 .* 2026-12-01T12:00:00Z \(unconfirmed\)/m);
+  assert.doesNotMatch(context.printed.err, /may have newer/);
+  await assert.rejects(ctl(context, 'backup', 'restore', 'notes'), /from 2026-12-01T12:00:00Z, unconfirmed/);
 });

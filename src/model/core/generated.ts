@@ -2113,6 +2113,19 @@ export interface Backup {
    */
   previous_repository?: RepositoryPath;
   /**
+   * After a restore of the cluster, until the next backup: the backups in `previous_repository` that are later than the recorded ones. Only a node has reported them, so nothing restores one by itself.
+   */
+  later_snapshots?: {
+    target: DnsLabel;
+    found_at: Timestamp;
+    /**
+     * Newest first.
+     *
+     * @maxItems 200
+     */
+    snapshots: SavedSnapshot[];
+  };
+  /**
    * Since when the slot needs backups.
    */
   created_at: Timestamp;
@@ -2348,6 +2361,23 @@ export interface Backup {
    * When a repair last found no damage. The next one waits for an hour.
    */
   intact_at?: Timestamp;
+}
+/**
+ * A snapshot in a repository.
+ */
+export interface SavedSnapshot {
+  id: SnapshotId;
+  /**
+   * When the backup began, by the node's clock.
+   */
+  at: Timestamp;
+  content: BackupContent;
+  lacks?: MissingDatabases;
+  /**
+   * Its files or its dump are from within the pause of its stack.
+   */
+  in_pause?: boolean;
+  run?: BackupRun;
 }
 /**
  * CA ids, fingerprints and states: key `mtls/ca`. Never PEM.
@@ -5243,23 +5273,6 @@ export interface RestoredPath {
    * Items: Name or path.
    */
   kept_in: string[];
-}
-/**
- * A snapshot in a repository.
- */
-export interface SavedSnapshot {
-  id: SnapshotId;
-  /**
-   * When the backup began, by the node's clock.
-   */
-  at: Timestamp;
-  content: BackupContent;
-  lacks?: MissingDatabases;
-  /**
-   * Its files or its dump are from within the pause of its stack.
-   */
-  in_pause?: boolean;
-  run?: BackupRun;
 }
 /**
  * Whether a service may call another, and how its calls are secured: key `mtls/policies/{policy_id}`, written by the operator. A policy decides one of them, or both.

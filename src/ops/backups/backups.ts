@@ -16,6 +16,7 @@ import { completeName } from '#ops/store/short-names.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { agesOf, type BackupAges, backupFindings, mayLackBackups } from '#plan/backups/findings.ts';
+import { laterSnapshotsOf } from '#plan/backups/inherited.ts';
 import { listedIn } from '#plan/backups/damage.ts';
 import { repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
@@ -23,7 +24,7 @@ import { backupSettingsOf } from '#plan/backups/settings.ts';
 export interface ListedBackups extends Backup, BackupAges {
   /** Failed and overdue attempts, in words. */
   problems: string[];
-  /** After a restore of the cluster, until the next backup: a warning that `snapshots` may lack the newest backups. */
+  /** After a restore of the cluster, until a node has listed the target: a warning that `snapshots` may lack the newest backups. */
   incomplete?: string;
 }
 
@@ -61,13 +62,14 @@ export async function listBackups(
       : new PhotonError('not_found', `there are no backups of ${slots}`, {
           next: advise`To make one: ${commandFor('runBackup', { slots })}`,
         });
-  const incomplete = `the target may have newer backups than these, because the cluster was restored from its backup of ${meta?.restore?.backup_at}. The next backup adds them to the list. Until then, backup restore without an ID takes the newest one in the target`;
+  const incomplete = `the target may have newer backups than these, because the cluster was restored from its backup of ${meta?.restore?.backup_at}. They are added once a node has listed the target, at the latest after the next backup. Until then, backup restore without an ID takes the newest one in the target`;
   const nowMs = context.clock.now();
   return records.map((record) => ({
     ...record,
+    snapshots: [...laterSnapshotsOf(record), ...record.snapshots],
     ...agesOf([record]),
     problems: backupFindings(record, nowMs).map(({ message }) => message),
-    ...(mayLackBackups(meta, record) && { incomplete }),
+    ...(mayLackBackups(meta, record) && !record.later_snapshots && { incomplete }),
   }));
 }
 

@@ -13,15 +13,34 @@ export const isOwnAt = (place: Partial<Place>, target: string | undefined): bool
 
 /**
  * Returns a slot's backup record after a restore of the cluster. New backups go to a repository of the restored
- * cluster, each existing backup notes its old repository, and a pending deletion of old backups is dropped.
+ * cluster, each existing backup notes its old repository, and a pending deletion of old backups is dropped. A node
+ * lists the old repository, which may have later backups.
  */
-export function withOwnRepository(meta: ClusterMeta, { prune: _prune, ...record }: Backup): Backup {
-  return {
+export function withOwnRepository(
+  meta: ClusterMeta,
+  { later_snapshots: _later, prune: _prune, ...record }: Backup,
+  nowMs: number,
+): Backup {
+  const inherited = {
     ...record,
     repository: repositoryPathOf(meta, record),
     previous_repository: record.previous_repository ?? record.repository,
     snapshots: record.snapshots.map((snapshot) => ({ repository: record.repository, ...snapshot })),
   };
+  const [newest] = record.snapshots;
+  // After two restores without a backup between them, the later backups may be in several repositories.
+  if (!newest || record.previous_repository !== undefined) return inherited;
+  return withWork(inherited, 'list', { target: newest.target, repository: record.repository }, nowMs);
+}
+
+/** Returns the backups that a node has found after a restore of the cluster, and that are later than the recorded ones. */
+export function laterSnapshotsOf({
+  later_snapshots: later,
+  previous_repository: repository,
+}: Backup): Backup['snapshots'] {
+  if (!later || repository === undefined) return [];
+  const { found_at, snapshots, target } = later;
+  return snapshots.map((snapshot) => ({ ...snapshot, target, repository, found_at }));
 }
 
 /**
@@ -30,7 +49,7 @@ export function withOwnRepository(meta: ClusterMeta, { prune: _prune, ...record 
  */
 export function withInheritedListed(
   meta: ClusterMeta | undefined,
-  { previous_repository: previous, ...record }: Backup,
+  { later_snapshots: _later, previous_repository: previous, ...record }: Backup,
   target: string,
   nowMs: number,
 ): Backup {

@@ -8,6 +8,7 @@ import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluste
 import { dueMsOf, unchecked, withWork } from './damage.ts';
 import { expiriesOf, withDeletion } from './expired.ts';
 import { agesOf, backupFindings } from './findings.ts';
+import { laterSnapshotsOf } from './inherited.ts';
 import { foldersAfterRestore } from './repository.ts';
 
 const remote: BackupStorage = { type: 's3', location: 'https://s3.example/b' };
@@ -81,13 +82,23 @@ class Cluster extends RestoringCluster {
   }
 
   /** As `install --restore`. Returns the path of the slot's new repository. */
-  restoreCluster(nonce: string, more: Partial<ClusterMeta['restore']> = {}): string {
+  restoreCluster(nonce: string, more: Partial<ClusterMeta['restore']> = {}, { endsListing = true } = {}): string {
     this.pass(60);
     const meta = this.tables.meta?.record ?? assert.fail();
     const now = timestamp(this.nowMs);
     const restore = { backup_at: now, restored_at: now, confirmed: true, ...foldersAfterRestore(meta, nonce) };
     this.put('cluster', { ...meta, restore: { ...restore, ...more } });
     this.settle();
+    const listing = this.orders().find(({ maintenance }) => maintenance?.work === 'list');
+    if (listing && endsListing) {
+      this.put(
+        'volume-order',
+        { ...listing, status: { state: 'done', damaged: [] } },
+        listing.node_id,
+        listing.order_id,
+      );
+      this.settle();
+    }
     return `${restore.folder}/_/db/0`;
   }
 }
@@ -220,6 +231,22 @@ test('the repairs that one node has caused run in turn, and delay none of anothe
     cluster.put('backup', withWork(record, 'repair', place, cluster.nowMs), 'db', slot);
   }
   assert.deepEqual(cluster.asked, ['repair test/_/db/1', 'repair test/_/db/3']);
+});
+
+test('a restored cluster lists the later backups at once, and takes none of them for its newest', () => {
+  const cluster = new Cluster();
+  cluster.restoreCluster('aaaaaaaa', {}, { endsListing: false });
+  assert.deepEqual([cluster.order.maintenance?.work, cluster.order.repository?.path], ['list', original]);
+
+  const [recorded = assert.fail()] = cluster.record.snapshots;
+  const later = { id: 'f0f0f0f0', at: timestamp(cluster.nowMs - 1000), content: 'files' } as const;
+  cluster.report({ damaged: [], snapshots: [later, { ...later, id: first, at: recorded.at }] });
+  assert.partialDeepStrictEqual(laterSnapshotsOf(cluster.record), [{ ...later, target: 'far', repository: original }]);
+  assert.deepEqual([laterSnapshotsOf(cluster.record).length, cluster.record.snapshots], [1, [recorded]]);
+
+  cluster.wait(dayS);
+  cluster.save('00000001');
+  assert.deepEqual(laterSnapshotsOf(cluster.record), []);
 });
 
 test('a restored cluster does not finish a backup that the original had started', () => {

@@ -237,8 +237,11 @@ function requestFromNode(
 function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number): Catalog {
   if (work.work === 'delete_inherited') return withoutPlace(record, work);
   if (work.work === 'delete_expired') return 'snapshots' in record ? withoutExpired(record, work) : record;
-  if (work.work === 'list')
-    return 'snapshots' in record ? withFound(record, work, result.snapshots ?? [], nowMs) : record;
+  if (work.work === 'list') {
+    if (!('snapshots' in record)) return record;
+    const add = record.previous_repository === undefined ? withFound : withLater;
+    return add(record, work, result.snapshots ?? [], nowMs);
+  }
 
   const { repository, target } = work;
   const previouslyDamaged = damagedAt(record, work);
@@ -265,6 +268,17 @@ function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number
 function archiveWithout(record: Archive, deleted: readonly string[]): Archive {
   const stays = ({ id }: { id: string }): boolean => !deleted.includes(id);
   return { ...record, bases: record.bases.filter(stays).map((base) => ({ ...base, wal: base.wal.filter(stays) })) };
+}
+
+/** Notes the listed snapshots that are later than the recorded ones. Among those, a forged one would pass for the newest. */
+function withLater(record: Backup, { target }: Work, listed: readonly SavedSnapshot[], nowMs: number): Backup {
+  const timeOf = ({ at }: { at: string }): number => parseTimestamp(at) ?? 0;
+  const recordedMs = Math.max(0, ...record.snapshots.map(timeOf));
+  const snapshots = listed
+    .filter((snapshot) => timeOf(snapshot) > recordedMs && !record.snapshots.some(({ id }) => id === snapshot.id))
+    .toSorted((a, b) => timeOf(b) - timeOf(a))
+    .slice(0, maxListed);
+  return { ...record, later_snapshots: { target, found_at: timestamp(nowMs), snapshots } };
 }
 
 /**

@@ -75,7 +75,7 @@ export function planBackups(context: PlanContext): void {
     const { record } = entry;
     if (record.running) advanceAttempt(context, entry, record.running);
     else if (tables.meta && isInherited(tables.meta.record, record.repository))
-      planRecord(context, entry.key, entry, withOwnRepository(tables.meta.record, record));
+      planRecord(context, entry.key, entry, withOwnRepository(tables.meta.record, record, context.snapshot.nowMs));
     else if (!record.prune && isNoLongerBackedUp(entry)) planRecord(context, entry.key, entry, withoutSchedule(record));
   }
 

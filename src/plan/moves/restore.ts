@@ -16,6 +16,7 @@ import { outsideWindow, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { failedRestoreWrites, isAt, isDue, placeOf } from '#plan/backups/damage.ts';
 import { orderAppOf } from '#plan/backups/dumps.ts';
 import { mayLackBackups } from '#plan/backups/findings.ts';
+import { laterSnapshotsOf } from '#plan/backups/inherited.ts';
 import { afterRestore } from '#plan/backups/missing-databases.ts';
 import type { Snapshot } from '#plan/backups/retention.ts';
 import { isRemote, previousPathsOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
@@ -472,11 +473,21 @@ function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | u
 
 /** Returns the backups among which `newestRecorded` chooses, the newest first. */
 function recordedUpTo(tables: ClusterTables, part: RestorePart, at: string | undefined): Snapshot[] {
-  // Users see times in whole seconds.
-  const isEarly = (time: string): boolean =>
-    at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
-  const candidates = recordedAt(tables, part).filter((snapshot) => isEarly(snapshot.at));
+  const candidates = recordedAt(tables, part).filter((snapshot) => isUpTo(snapshot, at));
   return at === undefined ? candidates : candidates.toSorted(latestTimeFirst);
+}
+
+/** Checks whether a backup is from before or at a time, in the whole seconds that users see. */
+function isUpTo(snapshot: Snapshot, at: string | undefined): boolean {
+  return at === undefined || (parseTimestamp(snapshot.at) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
+}
+
+/** Returns the backups of a part up to `at` that a node has found after a restore of the cluster, the newest first. */
+function laterUpTo(tables: ClusterTables, part: RestorePart, at: string | undefined): Snapshot[] {
+  const record = backupOf(tables, part);
+  return (record ? laterSnapshotsOf(record) : []).filter(
+    (snapshot) => snapshot.target === part.target && isUpTo(snapshot, at),
+  );
 }
 
 /** Returns the backups at a part's target that a controller has recorded, in the reverse order of their creation. */
@@ -531,9 +542,10 @@ export function withNewestBackups(tables: ClusterTables, move: Move): Move {
   if (!restore || restore.awaits_search || !hasStackBackups(tables)) return move;
 
   const parts = restore.parts.map((part) => {
-    const isUnknown =
-      mayLackBackups(tables.meta?.record, backupOf(tables, part)) || mayBeOtherDirectory(tables, part, move.to);
-    const newest = part.snapshot !== undefined || isUnknown ? undefined : newestRecorded(tables, part, restore.at);
+    if (part.snapshot !== undefined || mayBeOtherDirectory(tables, part, move.to)) return part;
+    const newest = mayLackBackups(tables.meta?.record, backupOf(tables, part))
+      ? laterUpTo(tables, part, restore.at)[0]
+      : newestRecorded(tables, part, restore.at);
     return newest ? { ...part, newest: newest.id } : part;
   });
   return { ...move, restore: { ...restore, parts } };
@@ -547,7 +559,8 @@ export function describeBackups(tables: ClusterTables, { restore, to }: Move): s
   const describe = (part: RestorePart): string => {
     const record = backupOf(tables, part);
     if (part.snapshot !== undefined) {
-      const named = record?.snapshots.find(({ id }) => id === part.snapshot);
+      const known = [...(record?.snapshots ?? []), ...laterUpTo(tables, part, undefined)];
+      const named = known.find(({ id }) => id === part.snapshot);
       const unconfirmedNote = named?.found_at === undefined ? '' : ', unconfirmed';
       const time = named ? `from ${named.at}${unconfirmedNote}` : 'time unknown';
       return `the backup ${part.snapshot} (${time}${incompleteNote(named)})`;
@@ -555,6 +568,8 @@ export function describeBackups(tables: ClusterTables, { restore, to }: Move): s
 
     const subject = parts.length > 1 ? `the newest backup of ${slotName(part)}` : 'its newest backup';
     const title = at === undefined ? subject : `${subject} up to ${at}`;
+    const later = laterUpTo(tables, part, at).find(({ id }) => id === part.newest);
+    if (later) return `${title} (from ${later.at}, unconfirmed${incompleteNote(later)})`;
     const newest = newestRecorded(tables, part, at);
     if (!newest) return `${title} (time unknown: the cluster has recorded none in the target ${part.target})`;
 

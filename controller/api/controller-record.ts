@@ -26,6 +26,7 @@ export interface PresenceOptions extends ClusterPorts, LeasePorts {
   distrust: () => Controller['distrust'];
   missingPrograms: () => Promise<string[]>;
   lowTargets: () => NonNullable<Controller['low_targets']>;
+  lostBackups: () => string[];
 }
 
 export interface Presence {
@@ -57,6 +58,7 @@ export function announce(options: PresenceOptions): Presence {
     const expiring = options.expiring();
     const distrust = options.distrust();
     const lowTargets = options.lowTargets();
+    const lostBackups = options.lostBackups();
     const keyProblem = options.masterKeyProblem();
     const record = {
       controller_id: id,
@@ -75,6 +77,7 @@ export function announce(options: PresenceOptions): Presence {
       ...(backup && { backup }),
       ...(missing.length > 0 && { missing_programs: missing }),
       ...(lowTargets.length > 0 && { low_targets: lowTargets }),
+      ...(lostBackups.length > 0 && { lost_backups: lostBackups }),
       version,
     };
     const value = encodeRecord(record);

@@ -30,6 +30,7 @@ import { Keyring } from '#controller/secrets/keyring.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
 import { watchMembers } from '#controller/store/watch-members.ts';
 import { missingPrograms, Repositories } from '#controller/backups/repositories.ts';
+import { watchLostBackups } from '#controller/backups/lost-backups.ts';
 import { watchTargets } from '#controller/backups/target-space.ts';
 import { startSweeping } from '#controller/access/expired-tokens.ts';
 
@@ -139,6 +140,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const memberWatch = watchMembers(options, () => presence.tell());
   const expiryWatch = watchExpiry({ ...options, endpoints, vault }, () => presence.tell());
   const targetWatch = watchTargets({ ...options, vault }, () => presence.tell());
+  const lossWatch = watchLostBackups({ ...options, repositories }, () => presence.tell());
   const presence = announce({
     ...options,
     ofOurStore: () => (isOlderFormat(storeRefusal) ? undefined : clusterCache.ofOurStore()),
@@ -153,10 +155,11 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     distrust: () => storeRefusal && explainDistrust(storeRefusal),
     missingPrograms,
     lowTargets: targetWatch.low,
+    lostBackups: lossWatch.lost,
   });
   keyring.start(() => presence.tell());
   clusterCache.onAddressesChange(() => presence.tell());
-  const watches = [memberWatch, expiryWatch, targetWatch];
+  const watches = [memberWatch, expiryWatch, targetWatch, lossWatch];
   const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), ...watches];
   return {
     address: listener.address,

@@ -11,11 +11,13 @@ import { condaProgram } from '#testing/real-parts.ts';
 import { createScratch, freePort, type Scratch, waitFor } from '#testing/scratch.ts';
 import { type TargetKeys, unfinishedTag } from '#model/backups/backups.ts';
 import type { BackupRepository, BackupStorage } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { contentOf } from '#platform/net/rest-relay.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { Restic, ResticDamaged, ResticUnfinished } from '#platform/system/restic.ts';
 import { damages, flipByte } from '#platform/system/testing/damage.ts';
 import { systemClock } from '#platform/time/clock.ts';
+import { findLostBackups } from './lost-backups.ts';
 import { Rclones } from './rclone.ts';
 import { Repository } from './repository.ts';
 import { publicKeyOf, startSftp } from '#controller/backups/testing/sftp.ts';
@@ -287,6 +289,33 @@ test('a repair fails if it leaves damage that the next backup would reuse, and s
 
   flipByte(`${dir}/config`);
   await assert.rejects(controller.open('backup'), { message: /config or its key is damaged/, next: /another backup/ });
+});
+
+test('a target that has lost its files is noticed without a backup, and one that is down keeps its result', async () => {
+  const { dir, id, repository } = await withBackup();
+  const { path, target } = repository;
+  const at = '2026-12-01T00:00:00Z';
+  const putTarget = (location: string) =>
+    api.put(keyOf('demo', 'backup-target', target), {
+      name: target,
+      storage: { ...storage, location },
+      created_at: at,
+    });
+  const slot = { service: target, slot: '0', node_id: target, sources: ['data'], repository: path, created_at: at };
+  await api.put(keyOf('demo', 'backup', target, '0'), { ...slot, snapshots: [{ id, target, at }] });
+  const { repositories } = api.apis[0] ?? assert.fail();
+  const lostAfter = (before: string[]) => findLostBackups({ ...api, repositories }, before);
+
+  await putTarget(storage.location);
+  assert.deepEqual(await lostAfter([id]), []);
+  rmSync(`${dir}/snapshots`, { recursive: true });
+  mkdirSync(`${dir}/snapshots`);
+  assert.deepEqual(await lostAfter([]), [id]);
+  rmSync(dir, { recursive: true });
+  assert.deepEqual(await lostAfter([]), [id]);
+
+  await putTarget(storage.location.replace(/:\d+/, `:${await freePort()}`));
+  assert.deepEqual([await lostAfter([]), await lostAfter([id])], [[], [id]]);
 });
 
 async function saveCluster(repository: BackupRepository): Promise<void> {

@@ -146,6 +146,11 @@ export class Repositories {
       .catch((thrown: unknown) => ({ problem: asPhotonError(thrown).explain() }));
   }
 
+  /** Checks whether a repository has a snapshot, as `Repository.hasSnapshot`. */
+  async hasSnapshot(repository: BackupRepository, id: string): Promise<boolean> {
+    return (await this.#repository(repository, { signal: this.#closed.signal })).hasSnapshot(id);
+  }
+
   close(): void {
     this.#closed.abort();
     this.#rclones.close();

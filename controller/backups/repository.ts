@@ -89,6 +89,16 @@ export class Repository {
     );
   }
 
+  /** Checks whether the target has the file of a snapshot. Throws if it does not say. */
+  async hasSnapshot(id: string): Promise<boolean> {
+    const response = await listFolder(this.#appendOnly, 'snapshots');
+    const listing = String(await contentOf(response, Infinity));
+    if (response.status === 404) return false;
+    if (response.status !== 200)
+      throw new PhotonError('process_failed', `the controller's rclone responded with ${response.status} to a listing`);
+    return (JSON.parse(listing) as { name: string }[]).some(({ name }) => name.startsWith(id));
+  }
+
   /** Responds to a node with an order of this task. Throws `api_denied`. */
   async answer(task: VolumeOrder['task'], request: RestRequest): Promise<RestResponse> {
     const access = repositoryAccessOf(task, request.method, request.path);

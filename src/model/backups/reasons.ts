@@ -142,6 +142,13 @@ export const backupReasons = {
     (_, { slot }) =>
       advise`make a new backup, which also repairs them if the volume still has the lost data: ${commandFor('runBackup', { slots: slot })}. To get the undamaged files of a volume: ${restoreCommand(slot, { snapshot: 'ID', skipDamaged: true, as: 'NAME' })}. The repository frees no space while it has them. To delete them: ${commandFor('deleteDamagedBackups', { slots: slot })}`,
   ),
+  backup_lost: row(
+    { slot: 'text', target: 'text', id: 'text' },
+    ({ id, slot, target }) => `the target ${target} no longer has ${id}, the newest backup of ${slot}`,
+    (_, { slot }) =>
+      advise`put its files back, or mount its disk again. Otherwise make a new backup now: ${commandFor('runBackup', { slots: slot })}`,
+    'critical',
+  ),
   backups_shared: row(
     { slot: 'text', repository: 'text', days: 'number' },
     ({ repository, slot }) =>

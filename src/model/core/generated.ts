@@ -3293,6 +3293,12 @@ export interface Controller {
     resource: 'space' | 'inodes';
   }[];
   /**
+   * The ids of the newest backups of volumes that their S3 or SFTP target no longer has.
+   *
+   * @maxItems 256
+   */
+  lost_backups?: SnapshotId[];
+  /**
    * Programs that S3 and SFTP targets need, and that its machine lacks.
    *
    * @maxItems 8

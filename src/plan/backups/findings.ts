@@ -55,6 +55,11 @@ export function mayLackBackups(meta: ClusterMeta | undefined, record: Backup | u
   return (record?.saved_at ?? '') < (meta?.restore?.restored_at ?? '');
 }
 
+/** Returns the newest backup that this cluster has made of a slot. No retention deletes it. */
+export function newestOwnOf({ snapshots }: Backup): Snapshot | undefined {
+  return snapshots.find(({ found_at: foundAt, repository }) => foundAt === undefined && repository === undefined);
+}
+
 /** Checks whether a service is known to have no backup. `all`: the records of any services. */
 export function hasNoBackup(meta: ClusterMeta | undefined, all: readonly Backup[], service: string): boolean {
   const records = all.filter((record) => record.service === service);

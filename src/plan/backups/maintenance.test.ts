@@ -8,6 +8,7 @@ import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluste
 import { dueMsOf, unchecked, withWork } from './damage.ts';
 import { expiriesOf, withDeletion } from './expired.ts';
 import { agesOf, backupFindings } from './findings.ts';
+import { askProblems } from '#plan/explain/testing/ask.ts';
 import { laterSnapshotsOf } from './inherited.ts';
 import { foldersAfterRestore } from './repository.ts';
 
@@ -231,6 +232,29 @@ test('the repairs that one node has caused run in turn, and delay none of anothe
     cluster.put('backup', withWork(record, 'repair', place, cluster.nowMs), 'db', slot);
   }
   assert.deepEqual(cluster.asked, ['repair test/_/db/1', 'repair test/_/db/3']);
+});
+
+test('a backup that a controller has missed at its target is a critical problem, until the next backup', () => {
+  const cluster = new Cluster();
+  const controller = {
+    controller_id: 'c1',
+    name: 'c1',
+    api: [],
+    ca_ids: [],
+    master_key_ids: [],
+    endpoints: [],
+    node_addresses: [],
+    version: '1',
+    lost_backups: [first],
+  };
+  cluster.put('controller', controller, 'c1');
+  const severities = () =>
+    askProblems(cluster).flatMap(({ reason, severity }) => (reason === 'backup_lost' ? severity : []));
+  assert.deepEqual(severities(), ['critical']);
+
+  cluster.wait(dayS);
+  cluster.save('00000001');
+  assert.deepEqual(severities(), []);
 });
 
 test('a restored cluster lists the later backups at once, and takes none of them for its newest', () => {

@@ -3,7 +3,7 @@ import type { Backup, BackupTarget, Controller } from '#model/core/generated.ts'
 import { explain } from '#model/explain/reasons.ts';
 import { archiveFindings } from '#plan/backups/archives.ts';
 import { areAllDamaged } from '#plan/backups/damage.ts';
-import { backupFindings } from '#plan/backups/findings.ts';
+import { backupFindings, newestOwnOf } from '#plan/backups/findings.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -14,6 +14,7 @@ export function dataFindings(facts: IndexedFacts): ClusterFinding[] {
   const { nowMs, tables } = facts;
   return [
     ...entriesOf(tables.backups).flatMap(({ record }) => slotFindings(record, nowMs)),
+    ...lostFindings(facts),
     ...walFindings(facts),
     ...unsavedFindings(facts),
     ...targetFindings(recordsOf(tables.backupTargets), recordsOf(tables.controllers)),
@@ -36,6 +37,20 @@ function slotFindings(backup: Backup, nowMs: number): ClusterFinding[] {
 
   const wait = explain('data_backup_waits', { slot: `${service}/${slot}`, problem: obstacle });
   return [...findings, quiet(findingOf(subject, wait, { service, stack }))];
+}
+
+/** Finds the slots whose newest backup a controller has missed at its target. The next backup ends that. */
+function lostFindings({ tables }: IndexedFacts): ClusterFinding[] {
+  const lost = new Set(recordsOf(tables.controllers).flatMap(({ lost_backups: ids = [] }) => ids));
+  return entriesOf(tables.backups).flatMap(({ record }) => {
+    const { service, slot, stack } = record;
+    const newest = newestOwnOf(record);
+    // A slot without a schedule may belong to a service whose backups its user has deleted.
+    if (!newest || !lost.has(newest.id) || record.due_at === undefined) return [];
+
+    const reason = explain('backup_lost', { slot: `${service}/${slot}`, target: newest.target, id: newest.id });
+    return findingOf(`backup/${service}/${slot}`, reason, { service, stack });
+  });
 }
 
 /** Finds the problems of the archives of write-ahead logs. */

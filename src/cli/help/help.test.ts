@@ -102,6 +102,7 @@ test('only -y, --yes confirms, and --force overrides a safety check in these com
     'node delete',
     'node drain',
     'stack hand-back',
+    'volume bind',
   ]);
 });
 

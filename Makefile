@@ -118,6 +118,7 @@ setup-all: setup-real ## Also build the other systems of booted machines, and wh
 	@e2e/machines/apt.sh >/dev/null
 	@e2e/machines/backports.sh >/dev/null
 	@e2e/machines/npm-cache.sh >/dev/null
+	@e2e/machines/release-2.0.0.sh >/dev/null
 	@e2e/victoria-logs.sh >/dev/null
 
 test-all: setup-all ## Run the checks and all tiers except test-vm and soak, for hours, as root. Needs micromamba

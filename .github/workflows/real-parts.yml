@@ -39,6 +39,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # A test builds release 2.0.0 from the history.
+          fetch-depth: 0
       - uses: actions/setup-node@v6
         with:
           node-version: 26

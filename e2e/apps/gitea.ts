@@ -53,8 +53,12 @@ export const gitea: App = {
       },
       async readUpload(note) {
         assert.equal(await browser.open(`${repository}/raw/branch/main/${note}.txt`), note);
-        const issues = JSON.parse(await browser.open(`${api}/issues`)) as Issue[];
-        return browser.open(`/attachments/${issues.find((issue) => issue.title === note)?.assets[0]?.uuid}`);
+        for (let page = 1; ; page++) {
+          const issues = JSON.parse(await browser.open(`${api}/issues?page=${page}`)) as Issue[];
+          assert.notEqual(issues.length, 0, `no issue has the title ${note}`);
+          const found = issues.find((issue) => issue.title === note);
+          if (found) return browser.open(`/attachments/${found.assets[0]?.uuid}`);
+        }
       },
       version: async () => extract(await browser.open('/api/v1/version'), /"version":"([^"]+)"/),
     };

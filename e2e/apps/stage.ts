@@ -48,6 +48,8 @@ interface StageOptions {
   hasS3?: boolean;
   /** Whether the cluster has a second machine, which only runs apps. */
   hasWorker?: boolean;
+  /** As for `installCluster`. */
+  deb?: string;
 }
 
 export async function startStage(app: App, options: StageOptions = {}): Promise<Stage> {
@@ -72,7 +74,7 @@ function readProject(name: string): { compose: ComposeFile; images: string[]; do
 async function startIn(
   scratch: Scratch,
   app: App,
-  { hasS3 = false, hasWorker, prepare }: StageOptions,
+  { hasS3 = false, hasWorker, prepare, deb }: StageOptions,
 ): Promise<Stage> {
   const first = readProject(app.name);
 
@@ -84,6 +86,7 @@ async function startIn(
     name: app.name,
     machines: [{ roles: 'ingress' }, ...(hasWorker ? [{}] : [])],
     hasDefaultTimings: true,
+    deb,
     prepare: async (machine) => {
       await trust(machine, certificate.root);
       await prepare?.(machine);

@@ -60,6 +60,8 @@ export interface InstallOptions {
   hasDefaultTimings?: boolean;
   /** Whether `install` runs in a terminal. Only then it prints the invitation of the first admin. */
   hasTerminal?: boolean;
+  /** The package of all machines. Default: that of this checkout. */
+  deb?: string | undefined;
 }
 
 /** A user with an account on the first machine. */
@@ -110,15 +112,15 @@ export async function startAgent(machine: Machine): Promise<void> {
     systemctl enable --now photoncloud-agent`);
 }
 
-async function bootWithPrograms(machine: Machine): Promise<void> {
+async function bootWithPrograms(machine: Machine, { deb }: InstallOptions): Promise<void> {
   await machine.boot();
-  await installPrograms(machine);
+  await installPrograms(machine, deb);
 }
 
 /** Boots the first machine and runs `install`, whose output it returns. */
 async function installFirst(first: Machine, install: string, options: InstallOptions): Promise<string> {
   const { hasTerminal, prepare, storeFlags } = options;
-  await bootWithPrograms(first);
+  await bootWithPrograms(first, options);
   if (storeFlags !== undefined) {
     // `install` keeps these settings.
     const flags = `--listen-client-url https://${first.ip}:2379 ${storeFlags}`;
@@ -157,11 +159,11 @@ export async function installCluster(options: InstallOptions): Promise<Installed
   const first = machine(1);
   const [own, ...others] = setups;
   const install = `photoncloud-ctl install --cluster prod ${flags} ${own.roles === 'ingress' ? '' : '--no-ingress'}`;
-  const isUsual = !flags && !options.storeFlags && !options.prepare && !options.hasTerminal;
+  const isUsual = !flags && !options.storeFlags && !options.prepare && !options.hasTerminal && !options.deb;
   try {
     let installOutput = '';
     await onAll(site.machines, async (machine) => {
-      if (machine !== first) await bootWithPrograms(machine);
+      if (machine !== first) await bootWithPrograms(machine, options);
       else if (isUsual) installOutput = await bootInstalledFirst(first, install, system);
       else installOutput = await installFirst(first, install, options);
     });

@@ -60,15 +60,15 @@ export async function copyTo(machine: Shell, file: string, path: string): Promis
   await machine.must(`cat >${path}`, { input: createReadStream(file, { highWaterMark: 2 ** 22 }) });
 }
 
-/** Installs the package of this checkout with dpkg. */
-export async function installPackage(machine: Shell): Promise<void> {
-  await copyTo(machine, await ownDeb(), '/tmp/photoncloud.deb');
+/** Installs a package with dpkg, by default that of this checkout. */
+export async function installPackage(machine: Shell, deb?: string): Promise<void> {
+  await copyTo(machine, deb ?? (await ownDeb()), '/tmp/photoncloud.deb');
   await machine.must('dpkg --install /tmp/photoncloud.deb; rm /tmp/photoncloud.deb');
 }
 
 /** Installs the package, `node` and `busyboxImage` on a new machine. */
-export async function installPrograms(machine: Machine): Promise<void> {
-  await installPackage(machine);
+export async function installPrograms(machine: Machine, deb?: string): Promise<void> {
+  await installPackage(machine, deb);
   await machine.must('ln /usr/lib/photoncloud/node /usr/local/bin/node');
   await addBusyboxImage(machine);
 }

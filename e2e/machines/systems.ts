@@ -95,6 +95,11 @@ export function findNpmCache(): Promise<string> {
   return pathFrom('npm-cache.sh');
 }
 
+/** Returns the .deb of release 2.0.0. Builds it if it is missing. */
+export function findRelease2(): Promise<string> {
+  return pathFrom('release-2.0.0.sh');
+}
+
 /** Returns the files of each machine of a system, as `lowerdir` of overlayfs. */
 export async function findLayers(name: SystemName): Promise<string> {
   return `${await findLayer(name, ['git'])}:${await findImage(name)}`;

@@ -66,7 +66,7 @@ async function slots(): Promise<{ booted: string | undefined; bootable: string[]
 before(async () => {
   site = await bootWithSlots('vm-os-update');
   [one, laptop] = site.machines;
-  await onAll(site.machines, installPackage);
+  await onAll(site.machines, (machine) => installPackage(machine));
   await one.write('/etc/rauc/system.conf', systemConf);
   await one.write('/etc/systemd/system/boot-disk.service', bootUnit);
   await one.write(

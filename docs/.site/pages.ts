@@ -44,7 +44,7 @@ function markdownOf(path: string): string {
 }
 
 /** A block of code, which stays as it is, or the target of a link or an image. */
-const targets = /^ *(```|~~~~)[^]*?^ *\1|(?<=\]\(|<img src=")[\w./-]+/gm;
+const targets = /^ *(```|~~~~)[^]*?^ *\1|(?<=\]\(|<img src=")[\w@./-]+/gm;
 
 /** Returns the content of each file of the site, by its place: all of docs/, and all that it links to. */
 export function sitePages(): Map<string, string | Buffer> {

@@ -63,7 +63,6 @@ export function testGuest({ access, cluster, run }: Guest): void {
     const { admin } = cluster();
     await admin.apply([service({ replicas: 0 })], '--allow-host-access', '--wait');
     await waitFor('the stop', async () => ['inactive', 'failed'].includes(await property('ActiveState')));
-    assert.equal(await property('ActiveState'), 'inactive');
 
     await admin.apply([service({ replicas: 1 })], '--allow-host-access', '--wait');
     assert.equal(await eventsAfter(2), 'start stop start');

@@ -24,6 +24,7 @@ let laptop: Machine;
 let apt: AptRepository;
 let browser: Browser;
 let admin: Page;
+let tunnels = 0;
 
 /** The server's address in the VPN. */
 const inVpn = '10.212.0.1';
@@ -85,9 +86,11 @@ async function pair(name: string, owner: string): Promise<string> {
 
 /** Replaces the laptop's tunnel, and waits until the app responds in it. */
 async function connect(configuration: string): Promise<void> {
-  await laptop.run('wg-quick down home');
-  await laptop.write('/etc/wireguard/home.conf', configuration, 0o600);
-  await laptop.must('wg-quick up home >/tmp/up 2>&1 || { cat /tmp/up; false; }');
+  if (tunnels > 0) await laptop.run(`wg-quick down home${tunnels}`);
+  // Each has its own name, because wireguard-go removes its socket only a moment later.
+  const name = `home${++tunnels}`;
+  await laptop.write(`/etc/wireguard/${name}.conf`, configuration, 0o600);
+  await laptop.must(`wg-quick up ${name} >/tmp/up 2>&1 || { cat /tmp/up; false; }`);
   await laptop.waitFor('the app', () => outputOf(curl('')));
 }
 

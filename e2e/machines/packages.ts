@@ -91,7 +91,9 @@ export async function copyPackages(
 /** Installs packages of Debian that machines lack by default. */
 export async function addPackages(machine: Shell, names: readonly string[], system = chosenSystem()): Promise<void> {
   await copyPackages(machine, names, '/tmp/packages', system);
-  await machine.must('DEBIAN_FRONTEND=noninteractive dpkg --install /tmp/packages/*; rm -r /tmp/packages');
+  const install = 'DEBIAN_FRONTEND=noninteractive dpkg --skip-same-version --install /tmp/packages/*';
+  // dpkg refuses a package until its Pre-Depends are configured, as they are after the first pass.
+  await machine.must(`${install} || ${install}; rm -r /tmp/packages`);
 }
 
 /** Copies the package of this checkout to /srv/base.deb, and unpacks it in /srv/base. */

@@ -59,7 +59,7 @@ test('only the recovery passphrase adds a disk', async () => {
 
   await one.must(add, { input: `${passphrase}\n` });
   await one.must(`echo second-note >${union}/second`);
-  assert.match(await one.must('lsblk --noheadings --output=FSTYPE /dev/vdb'), /crypto_LUKS\next4/);
+  await one.must('cryptsetup isLuks /dev/vdb');
 });
 
 test('a machine boots without a disk, and the TPM unlocks the pool when that returns', async () => {

@@ -13,7 +13,7 @@ import { waitFor } from '#testing/scratch.ts';
 import { type OidcProvider, startOidcProvider } from '#testing/servers/oidc-provider.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
 import { masterKeyOf } from '#pki/ca/master-keys.ts';
-import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { addUser, type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { trust } from '#e2e/machines/internet.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { addPackages } from '#e2e/machines/packages.ts';
@@ -134,11 +134,12 @@ before(async () => {
   await server.must(`echo ${tang.ip} tang.example.com >>/etc/hosts; useradd --create-home guest
     photoncloud-ctl cluster cert root >/srv/ca.pem
     printf swordfish | photoncloud-ctl secret create token --from-file -`);
-  await server.must('photoncloud-ctl secret set _cluster/oidc --from-file -', { input: provider.clientSecret });
+  const { user } = await addUser(server, 'admin');
+  await server.must('photoncloud-ctl secret set _cluster/oidc --from-file -', { user, input: provider.clientSecret });
   const settings = blockWith('kind: OidcSettings')
     .replace('client_id: photoncloud\n', 'client_id: cluster\n')
     .replace('roles:\n', 'roles:\n  - { group: staff, role: operator }\n  - { group: owners, role: admin }\n');
-  await server.must('photoncloud-ctl apply -f -', { input: settings });
+  await server.must('photoncloud-ctl apply -f -', { user, input: settings });
 });
 afterEach(async (t) => {
   await cluster?.explainFailure(t);
@@ -184,7 +185,7 @@ test("after a reboot, an operator's login is refused, and an admin's login unsea
 
   assertEnd(await logIn('anna'), 0, /logged in/);
   await assertUnsealed();
-  assert.match(await server.must('photoncloud-ctl user audit list'), /oidc\/anna +master_key_unsealed/);
+  assert.match(await server.must('photoncloud-ctl user audit list --action master_key_unsealed -o wide'), /oidc\/anna/);
   assertEnd(await logIn('bert'), 0, /logged in/);
 });
 

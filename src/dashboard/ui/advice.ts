@@ -312,6 +312,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   inviteUser: users,
   listApiTokens: users,
   listAudit: () => page('open the audit log', '/audit'),
+  verifyAudit: () => page('verify the audit log', '/audit'),
   listPasskeys: users,
   listSessions: users,
   listUsers: users,

@@ -81,6 +81,11 @@ export const storeReasons = {
     advise`run \`${commandFor('compactStore')}\`, then \`${commandFor('defragStore')}\`; if the store is soon full again, free disk space or raise its quota`,
     'critical',
   ),
+  audit_faults: row(
+    { faults: 'texts' },
+    ({ faults }) => `the audit log is not complete and unchanged; its faults: ${faults.join(', ')}`,
+    advise`unless the store was restored, revoke the access of each user who may have changed it. To find the records: ${commandFor('verifyAudit')}`,
+  ),
   share_crowded: row(
     { node: 'text', part: 'text', bytes: 'number', limit: 'number' },
     ({ node, part, bytes, limit }) =>

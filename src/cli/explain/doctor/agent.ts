@@ -1,5 +1,6 @@
 // Reads the configuration and the data_dir of this machine's agent, for doctor.
 import { readFile, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { type ClusterSection, readTable } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type ContainerEngineName, engineSocketOf } from '#model/nodes/container-engines.ts';
@@ -14,7 +15,7 @@ import { TlsPin } from '#store/tls-pin.ts';
 import { nodeHolder, rootsIn, serviceHolders } from './certificates.ts';
 import { known } from '#ops/store/known.ts';
 import { gatherMachine, type MachineSettings } from './machine.ts';
-import { secretsBelow } from './key-files.ts';
+import { readClusterKeys, secretsBelow } from './key-files.ts';
 
 /** The agent's settings that doctor needs. */
 export interface AgentSettings extends MachineSettings {
@@ -111,8 +112,10 @@ export async function gatherAgent(settings: AgentSettings, nowMs: number): Promi
     uid,
     secrets: await known(async () => [
       ...(await secretsBelow(paths.identity)),
+      ...(await secretsBelow(dirname(paths.secretsKey))),
       ...(await secretsBelow(paths.certificates, await sidecarGidOf(paths.meshConfig))),
     ]),
+    ...(settings.file === defaultConfigFile && { clusterKeys: await known(readClusterKeys) }),
     holders: [
       await nodeHolder({ clusterId, kind: 'node', name: nodeId }, paths.identity, nowMs),
       ...(await serviceHolders(clusterId, paths, nowMs)),

@@ -10,6 +10,7 @@ import type { DoctorFacts, StoreFacts } from '#plan/explain/doctor/facts.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import type { IngressFacts } from '#plan/explain/doctor/ingress.ts';
 import { formatOf } from '#plan/store/store-trust.ts';
+import { verifyAudit } from '#ops/access/audit.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
@@ -59,7 +60,11 @@ export async function diagnoseCluster(
   const namedNodes = nodes && [...new Set(nodes.map((node) => idOf('node', node)))];
   for (const node of namedNodes ?? []) await readValid(context, 'node', [node]);
   const { isOwn, ...machine } = context.local ?? noMachine;
-  const storeFacts = await gatherStore(context, isKnown(machine.agent) ? machine.agent.value.nodeId : undefined);
+  const checksStore = requestedTopics.length === 0 || requestedTopics.includes('store');
+  const [storeFacts, audit] = await Promise.all([
+    gatherStore(context, isKnown(machine.agent) ? machine.agent.value.nodeId : undefined),
+    checksStore ? known(() => verifyAudit(context)) : undefined,
+  ]);
   const ingressFacts = requestedTopics.includes('ingress') && {
     ingress: await gatherIngress(context, storeFacts.nodes, context.fetchRoute),
     floatingAnswer: context.fetchRoute && (await askFloatingAddress(storeFacts, context.fetchRoute)),
@@ -81,6 +86,7 @@ export async function diagnoseCluster(
     };
   const facts = {
     nowMs: context.clock.now(),
+    audit,
     ...machine,
     ...ingressFacts,
     ...networkFacts,

@@ -275,7 +275,7 @@ describe('doctor', () => {
       file({ mode: 0o640 }),
       ['key_files', 'fail', /key\.pem: other users can use this key \(mode 0640\)/, /^chmod 600 /],
     ],
-    ['a key that the sidecars read', file({ mode: 0o640, isForSidecars: true })],
+    ['a key that the sidecars read', file({ mode: 0o640, isForGroup: true })],
     ['a key of another user', file({ uid: 1000 }), ['key_files', 'fail', /its owner is user 1000, not 0/, /^chown 0 /]],
     [
       'a directory that other users can write',

@@ -3,13 +3,14 @@
 // Guarantees: every check of a topic has a finding if there is anything to check; what could not be checked never
 // passes.
 import { advise, commandFor } from '#model/core/advice.ts';
+import { checkAudit } from './audit.ts';
 import { checkDirectory, checkExpiry } from './authorities.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { checkBackupTargets } from './backup-targets.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';
 import { checkFloatingAddress } from './floating-address.ts';
-import { checkKeyFiles } from './key-files.ts';
+import { checkClusterKeys, checkKeyFiles } from './key-files.ts';
 import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
@@ -37,11 +38,12 @@ export const defaultTopics = (voters: Known<readonly unknown[]> | undefined): re
 
 const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> = {
   cert: checkCertificates,
-  store: ({ nowMs, store }) => [
+  store: ({ audit, nowMs, store }) => [
     ...checkStore(store),
     ...checkMasterKey(store),
     ...checkBackups(store, nowMs),
     ...checkBackupTargets(store),
+    ...(audit && !store.isNode ? checkAudit(audit) : []),
   ],
   machine: checkHost,
   availability: ({ dataLosses, singlePoints }) => [
@@ -111,6 +113,7 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
             agent.uid,
             advise`${commandFor('renewCertificates', { holder: 'service/NAME' })}, or node/${agent.nodeId}`,
           ),
+          ...(agent.clusterKeys ? checkClusterKeys(agent.clusterKeys) : []),
           ...checkHolders(store, agent),
         ]
       : []),

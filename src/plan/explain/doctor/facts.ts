@@ -28,6 +28,8 @@ export interface DoctorFacts {
   /** Absent if this machine has no CA directory. */
   authorities?: Known<DirectoryFacts>;
   store: StoreFacts;
+  /** Absent if the audit log was not verified. */
+  audit?: Known<AuditFacts> | undefined;
   /** Absent if the routes were not fetched. */
   ingress?: Known<readonly IngressFacts[]>;
   /** To a request for the floating address; absent if none was sent. */
@@ -39,6 +41,12 @@ export interface DoctorFacts {
   systems?: Known<ReadonlyMap<string, Known<OsFacts>>>;
 }
 
+/** The result of `audit verify`. */
+export interface AuditFacts {
+  records: number;
+  findings: readonly { fault: string }[];
+}
+
 /** A file that holds a key, or a directory above one. */
 export interface FileFacts {
   path: string;
@@ -46,8 +54,8 @@ export interface FileFacts {
   /** Permission bits. */
   mode: number;
   uid: number;
-  /** Its group is that of the sidecars, which may read it. */
-  isForSidecars?: boolean;
+  /** Its group is that of the sidecars or of etcd, which may read it. */
+  isForGroup?: boolean;
 }
 
 /** The files and settings of this machine's agent. */
@@ -56,6 +64,8 @@ export interface AgentFacts {
   /** The expected owner of the files. */
   uid: number;
   secrets: Known<readonly FileFacts[]>;
+  /** The keys of the admin, the store and the controller on this machine. They have various owners. */
+  clusterKeys?: Known<readonly FileFacts[]>;
   /** Of the node, and of each service that has a sidecar. */
   holders: readonly HolderFacts[];
   /** Ids of the roots in the trust bundle. */

@@ -17,7 +17,7 @@ import { caddyAdminAddress, createCaddyAdmin } from '#agent/ingress/caddy.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { KnownControllers } from '#agent/certificates/controller-addresses.ts';
 import type { Driver } from '#agent/core/driver.ts';
-import { enginesOf, storeOf } from '#agent/core/engines.ts';
+import { enginesOf, idRemapReader, storeOf } from '#agent/core/engines.ts';
 import { openDrivers } from '#agent/loops/drivers.ts';
 import type { NodeLogs } from './api/sources.ts';
 import type { AgentApi } from './api/server.ts';
@@ -96,7 +96,12 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
   const apiParts = asking && (await openApi(config, { ...shared, ...connection, asking, log }));
 
   const findCopy = copyFinder(storeOf(engines, 'volumes'), facts.machineId);
-  const handlerParts = { ...createHandlerParts(config, shared, apiParts), findCopy, log };
+  const handlerParts = {
+    ...createHandlerParts(config, shared, apiParts),
+    findCopy,
+    readIdRemap: idRemapReader(engines),
+    log,
+  };
   const networkParts = { ...connection, clock, config, log, random };
   const interfaces: MainInterfaces = {
     ...connection,

@@ -16,7 +16,7 @@ import { specBesideApp, specForLoad, withDump } from '#plan/backups/one-shots.ts
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 import { findOrderedSnapshot } from './restore.ts';
 import { whileSpaceLasts } from './scratch.ts';
-import { type BackupContext, dumpPath, Session, tags, toSaved } from './session.ts';
+import { type BackupContext, dumpPath, giveToContainer, Session, tags, toSaved } from './session.ts';
 
 /** What a container gets of a dump. */
 interface DumpPart {
@@ -56,7 +56,10 @@ export async function replaceDatabase(context: BackupContext, run: OrderRun): Pr
       restic.restore(snapshot.id, paths, '/', { ...options, signal }),
     );
     for (const [name, text] of Object.entries(part.texts))
-      await scratch.with(dump, ({ held }) => writeFile(`${held}/${name}`, text, { flag: 'wx' }));
+      await scratch.with(dump, async ({ held }) => {
+        await writeFile(`${held}/${name}`, text, { flag: 'wx' });
+        await giveToContainer(context, `${held}/${name}`);
+      });
 
     if (scripts.extract) {
       const data = await scratch.create(id, { ...volume, source: '.data' }, volume);

@@ -38,7 +38,7 @@ import { directoriesAmong } from './backup.ts';
 import { findDatabases, type SqliteFile, sqliteProblems, undumpedMongo } from './databases.ts';
 import { runOnEach, type Shown } from './sandbox.ts';
 import { requireSpace, scratchOf, whileSpaceLasts, withDirectory } from './scratch.ts';
-import { type BackupContext, dumpPath, isFinished, toSaved, Session, tags } from './session.ts';
+import { type BackupContext, dumpPath, giveToContainer, isFinished, toSaved, Session, tags } from './session.ts';
 
 /** In the first volume: a dump that the service has no `load` for. */
 const unloadedDump = 'photoncloud.dump';
@@ -440,7 +440,8 @@ async function fill(
   // The first volume gets the list of skipped files, and a dump that is not loaded.
   const first = places[0]?.name ?? '';
   const skipped = lost.length > 0 ? await scratch.with(first, (to) => listLost(lost, to)) : undefined;
-  if (hasDump && !needsLoad) await withDumpFile(filling, (file) => scratch.with(first, (to) => copyDumpInto(file, to)));
+  if (hasDump && !needsLoad)
+    await withDumpFile(filling, (file) => scratch.with(first, (to) => copyDumpInto(context, file, to)));
   if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
 
   const result: { snapshot: ReturnType<typeof toSaved>; total_bytes: number; problem?: string } = {
@@ -604,10 +605,11 @@ async function listLost(lost: readonly LostItem[], { held }: OpenCopy): Promise<
 }
 
 /** Copies a dump that no command loads into a restored volume, for the user to load. */
-async function copyDumpInto(file: string, { held }: OpenCopy): Promise<void> {
+async function copyDumpInto(context: BackupContext, file: string, { held }: OpenCopy): Promise<void> {
   await rm(`${held}/${unloadedDump}`, { force: true });
   await copyFile(file, `${held}/${unloadedDump}`, constants.COPYFILE_EXCL);
   await chmod(`${held}/${unloadedDump}`, 0o600);
+  await giveToContainer(context, `${held}/${unloadedDump}`);
 }
 
 /**

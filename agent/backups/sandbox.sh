@@ -9,10 +9,12 @@
 #   volume PATH SOURCE HELD ASIDE ro|rw
 #                             the directory SOURCE, if it still is the open one at HELD. ASIDE is an empty directory
 #   symlink PATH              a copy of a symlink in the machine's root directory
+#   users NAMESPACE           the command is root of this user namespace
 
 PATH=$PATH:/usr/sbin:/sbin
 # Any directory without volumes: only the sandbox sees a change there.
 root=/sys
+users=
 
 # bind OPTIONS SOURCE PATH
 bind() { mount -n --no-canonicalize -o "bind$1" "$2" "$root$3"; }
@@ -75,9 +77,16 @@ while [ "$1" != -- ]; do
       cp -P "$2" "$root"
       shift 2
       ;;
+    users)
+      users=$2
+      shift 2
+      ;;
     *) fail "unknown step of the sandbox: $1" ;;
   esac
 done
 shift
 
-exec chroot "$root" "$@"
+set -- chroot "$root" "$@"
+# A change of the user cancels the signal that ends the command with the agent.
+[ -z "$users" ] || set -- nsenter --user="$users" setpriv --pdeathsig=KILL "$@"
+exec "$@"

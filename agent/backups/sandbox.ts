@@ -108,10 +108,16 @@ interface Guest {
 /**
  * Returns a command that runs `command` in the sandbox, where it sees only `volumes`, the system's programs and the
  * executable `program`. It has no /proc, which would show the keys of a repository. With `guest`, it has no
- * capabilities.
+ * capabilities. With `userNamespace`, it is root of that one.
  */
-export function confined(volumes: readonly OpenVolume[], program: string, command: string[], guest?: Guest): string[] {
+export function confined(
+  volumes: readonly OpenVolume[],
+  program: string,
+  command: string[],
+  { guest, userNamespace }: { guest?: Guest; userNamespace?: string | undefined } = {},
+): string[] {
   const steps = [...machineSteps(program, guest), ...volumeSteps(volumes), ...symlinkSteps()].flat();
+  if (userNamespace !== undefined) steps.push('users', userNamespace);
 
   const user = guest?.uid === undefined ? [] : [`--reuid=${guest.uid}`, `--regid=${guest.uid}`, '--clear-groups'];
   const privileges = ['--no-new-privs', `--bounding-set=${guest ? '-all' : capabilities}`, '--inh-caps=-all', ...user];

@@ -1,7 +1,9 @@
 // What the tasks `backup`, `verify` and `restore` share during one attempt: restic, and containers like the app's.
 // Guarantees: restic sees only its repository and the given directories. The app's secrets are only in memory, and in
 // no error.
+import { lchown } from 'node:fs/promises';
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
+import type { ReadIdRemap } from '#agent/core/engines.ts';
 import { withHostPath } from '#agent/grants/host-paths.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
@@ -13,6 +15,7 @@ import { ordersDirectory } from '#agent/secrets/memory-directory.ts';
 import { openThroughController } from '#api/repository-client.ts';
 import { unfinishedTag } from '#model/backups/backups.ts';
 import { resolveRun } from '#model/apps/run.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, SavedSnapshot } from '#model/core/generated.ts';
@@ -41,6 +44,7 @@ export interface BackupParts extends PauseParts {
   memory: MemoryFiles;
   named: VolumeDirectories | undefined;
   oneShots: OneShots | undefined;
+  readIdRemap?: ReadIdRemap;
   /** The password of the order's repository, and the secrets of its app. */
   askKeys: (orderId: string) => Promise<OrderKeys>;
   /** Leads to the order's repository at an S3 or SFTP target. */
@@ -123,6 +127,12 @@ export async function cleanUp(
     if (isSelected(name.replace(/^.*_/, ''))) await memory.remove(`${root}/${name}`);
 }
 
+/** If Docker remaps users, gives a file that the agent has written for a container to its root. */
+export async function giveToContainer({ readIdRemap }: BackupParts, path: string): Promise<void> {
+  const remap = await readIdRemap?.();
+  if (remap) await lchown(path, remap.uid, remap.gid);
+}
+
 export const cacheOf = ({ data_dir: directory }: AgentConfig): string => `${directory}/restic-cache`;
 
 const minSecretLength = 4;
@@ -193,12 +203,15 @@ export class Session {
   ): Promise<T> {
     const program = await this.restic.program();
     const isReadOnly = writes === 'repository';
+    const userNamespace = abilitiesOf(this.app.run).isContainer
+      ? await this.#context.copies.userNamespace()
+      : undefined;
     const cache =
       this.#cache === undefined ? [] : [{ path: this.#cache, real: this.#cache, held: this.#cache, isReadOnly: false }];
     const withAll = (target: OpenVolume[]): Promise<T> =>
       withOpen(shown, isReadOnly, (opened) =>
         use({
-          confine: (command) => confined([...cache, ...target, ...opened], program, command),
+          confine: (command) => confined([...cache, ...target, ...opened], program, command, { userNamespace }),
           onProgress: this.#progress(),
         }),
       );
@@ -293,7 +306,7 @@ export class Session {
       during: state,
       after: state,
     };
-    await new InstanceFiles(memory, { get }).write(write);
+    await new InstanceFiles(memory, { get }, this.#context.readIdRemap).write(write);
   }
 
   /**

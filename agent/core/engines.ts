@@ -2,6 +2,7 @@
 // Guarantees: at most one of them has images, one networks and one volumes, because the agent knows each of those by
 // its name alone.
 import { driverNames } from '#model/core/drivers.ts';
+import type { IdRemap } from '#plan/volumes/id-remap.ts';
 import type { DriverName } from '#model/core/generated.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Engine } from '#platform/ports.ts';
@@ -31,6 +32,14 @@ export function enginesOf(drivers: readonly { engine: Engine | undefined }[]): E
 /** Returns the engines in the order of the table of drivers. */
 export function listEngines(engines: Engines): Engine[] {
   return driverNames.flatMap((driver) => engines[driver] ?? []);
+}
+
+/** Asks for the ids that containers have on this machine; undefined if those are their own. Throws engine_*. */
+export type ReadIdRemap = () => Promise<IdRemap | undefined>;
+
+export function idRemapReader(engines: Engines): ReadIdRemap {
+  const engine = listEngines(engines).find((candidate) => 'readIdRemap' in candidate);
+  return async () => engine?.readIdRemap?.();
 }
 
 /** Returns the node's images, networks or volumes; undefined if no enabled driver has them. */

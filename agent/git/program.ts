@@ -110,7 +110,7 @@ export function startGit({ args = [], directory, script, server, signal }: GitRu
   const limited = ['nice', 'prlimit', '--core=0', `--data=${gitLimits.memoryBytes}`, `--fsize=${gitLimits.packBytes}`];
   const shell = ['sh', '-ec', runGitScript, 'sh', directory === undefined ? '/tmp' : '/repository', script, ...args];
   const guest = { uid: isRoot ? gitUid : undefined, written, shown: caBundle === undefined ? [] : [caBundle] };
-  const inside = confined(volumes, '/bin/sh', [...limited, ...shell], guest);
+  const inside = confined(volumes, '/bin/sh', [...limited, ...shell], { guest });
   const namespaces = [...(isRoot ? [] : ['--map-root-user']), ...(server ? [] : ['--net']), '--ipc'];
   // The first process keeps its user, so that git can't detach it from the agent. Apps outlive git if the machine lacks
   // memory.

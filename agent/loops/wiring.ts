@@ -6,7 +6,7 @@ import { EventRecorder } from '#store/events.ts';
 import { Actions } from './actions.ts';
 import { type ApplyContext, pullForOrder } from './apply.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
-import { listEngines } from '#agent/core/engines.ts';
+import { idRemapReader, listEngines } from '#agent/core/engines.ts';
 import { RouteErrors } from '#agent/ingress/route-errors.ts';
 import { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
 import { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
@@ -208,7 +208,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     paths,
     secretCache,
     redactor,
-    secretFiles: new InstanceFiles(interfaces.memory, secretCache),
+    secretFiles: new InstanceFiles(interfaces.memory, secretCache, idRemapReader(interfaces.engines)),
     bundle,
     identity: new NodeIdentity({ config, files, clock, log, bundle }),
     mesh: new MeshStore({

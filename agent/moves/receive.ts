@@ -209,13 +209,16 @@ export class Receiver implements OrderHandler {
    * write too.
    */
   #serve(id: string, volume: OrderVolume, socket: TLSSocket): Promise<void> {
-    const { log, rsync } = this.#options;
+    const { copies, log, rsync } = this.#options;
     const stop = new AbortController();
     const ended = this.#endDaemon(id).then(() =>
       this.#withCopy(id, volume, async (copy) => {
+        const userNamespace = await copies.userNamespaceOf(volume);
         if (!this.#receiving(id) || socket.destroyed) return void socket.destroy();
         socket.setNoDelay().write('HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: rsync\r\n\r\n');
-        const result = await rsync.receive(socket, { copy, signal: stop.signal }).catch(() => void socket.destroy());
+        const result = await rsync
+          .receive(socket, { copy, signal: stop.signal, userNamespace })
+          .catch(() => void socket.destroy());
         if (result?.errors)
           log.warn({ order: id, volume: volume.source, ...result }, 'rsync could not receive a volume');
         socket.destroySoon();

@@ -99,6 +99,14 @@ function join(socket: Duplex, own: Duplex): void {
   pass(own, socket);
 }
 
+/** `userNamespace`: the one in which rsync sees and sets the owners of files. */
+type Transfer = Command & { userNamespace?: string | undefined };
+
+/** Returns what precedes a command. A change of the user cancels the signal that ends it with the agent. */
+function entering({ userNamespace }: Transfer): string[] {
+  return userNamespace === undefined ? [] : ['nsenter', `--user=${userNamespace}`, 'setpriv', '--pdeathsig=KILL'];
+}
+
 export class Rsync {
   readonly #directory: string;
   #prepared: Promise<void> | undefined;
@@ -109,18 +117,24 @@ export class Rsync {
   }
 
   /** Sends the volume, or with `input` the files that it names, each ended by a zero. */
-  async send(socket: Duplex, flags: readonly string[], command: Command): Promise<Ended> {
+  async send(socket: Duplex, flags: readonly string[], command: Transfer): Promise<Ended> {
     await this.#prepare();
     const files = command.input ? ['--files-from=-', '--from0', '--ignore-missing-args'] : ['--delete-during'];
     const args = [...exactly, ...files, ...flags, '--blocking-io', '--rsh', relay, './', 'peer::volume/'];
-    return runInside(['sh', '-c', sender, 'sh', `${this.#directory}/root`, ...args], command, socket);
+    const root = `${this.#directory}/root`;
+    const rsync = [...entering(command), 'chroot', root, 'env', '-C', '/volume', 'rsync', ...args];
+    return runInside(['sh', '-c', sender, 'sh', root, ...rsync], command, socket);
   }
 
   /** Serves one `send`. */
-  async receive(socket: Duplex, command: Command): Promise<Ended> {
+  async receive(socket: Duplex, command: Transfer): Promise<Ended> {
     await this.#prepare();
     const daemon = 'exec setpriv --bounding-set=-mknod rsync --server --daemon --config="$1" . <&3 >&3 3>&-';
-    return runInside(['sh', '-c', daemon, 'sh', `${this.#directory}/rsyncd.conf`], command, socket);
+    return runInside(
+      [...entering(command), 'sh', '-c', daemon, 'sh', `${this.#directory}/rsyncd.conf`],
+      command,
+      socket,
+    );
   }
 
   #prepare(): Promise<void> {

@@ -354,8 +354,9 @@ class Transfer {
     onOutput: (text: string) => void,
   ) {
     const signal = this.#signal;
+    const userNamespace = await this.#options.copies.userNamespaceOf(volume);
     const socket = await this.#peer.open(volume.source, signal);
-    const command = { copy, signal, onOutput, ...(input && { input }) };
+    const command = { copy, signal, onOutput, userNamespace, ...(input && { input }) };
     const { code, errors } = await this.#options.rsync.send(socket, flags, command).finally(() => socket.destroy());
     if (code === 0) return;
     const lines = errors.split('\n').filter(Boolean);

@@ -15,7 +15,9 @@ test('the sender sees its volume, and no data in /usr/local', async (t) => {
   writeFileSync(`${directory}/volume/file`, '');
 
   const list = (path: string): string[] => {
-    const args = ['--mount', 'sh', '-c', sender, 'sh', `${directory}/root`, '--list-only', path];
+    const root = `${directory}/root`;
+    const rsync = ['chroot', root, 'env', '-C', '/volume', 'rsync', '--list-only', path];
+    const args = ['--mount', 'sh', '-c', sender, 'sh', root, ...rsync];
     const output = execFileSync('unshare', args, { cwd: `${directory}/volume`, encoding: 'utf8' });
     return output.match(/\S+$/gm) ?? [];
   };

@@ -1,5 +1,6 @@
 #!/bin/sh
-# sender.sh ROOT ARGUMENT…: becomes rsync, which sees only the working directory and the machine's programs, read-only.
+# sender.sh ROOT COMMAND…: fills ROOT with the working directory and the machine's programs, read-only, and becomes
+# the command, which runs rsync there.
 # ROOT is an empty directory. Runs in a mount namespace of its own.
 set -e
 root=$1
@@ -25,4 +26,4 @@ case $(readlink -f "$(command -v rsync)") in
   *) [ ! -d /usr/local ] || mount -n -t tmpfs -o ro tmpfs "$root/usr/local" ;;
 esac
 
-exec chroot "$root" env -C /volume rsync "$@"
+exec "$@"

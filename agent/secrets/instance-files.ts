@@ -4,8 +4,10 @@
 // instance's process.
 import { dirname } from 'node:path';
 import { resolveUser } from '#agent/processes/users.ts';
+import type { ReadIdRemap } from '#agent/core/engines.ts';
 import type { SecretsWrite, WrittenSecrets } from '#plan/core/node/snapshot.ts';
 import { secretsDirectoryOf, variablesFile, variablesOf } from '#plan/secrets/files-and-variables.ts';
+import type { IdRemap } from '#plan/volumes/id-remap.ts';
 import type { MemoryFiles } from '#platform/ports.ts';
 import type { SecretCache } from './cache.ts';
 
@@ -16,11 +18,13 @@ const stateFile = 'state.json';
 export class InstanceFiles {
   readonly #memory: MemoryFiles;
   readonly #cache: Pick<SecretCache, 'get'>;
+  readonly #readIdRemap: ReadIdRemap | undefined;
   /** Undefined after a change. */
   #known: ReadonlyMap<string, WrittenSecrets> | undefined;
   #changes = 0;
 
-  constructor(memory: MemoryFiles, cache: Pick<SecretCache, 'get'>) {
+  constructor(memory: MemoryFiles, cache: Pick<SecretCache, 'get'>, readIdRemap?: ReadIdRemap) {
+    this.#readIdRemap = readIdRemap;
     this.#memory = memory;
     this.#cache = cache;
   }
@@ -47,6 +51,7 @@ export class InstanceFiles {
     const secrets = uses.map((use) => ({ use, value: this.#cache.get({ scope, ...use }) }));
     const variables = variablesOf(secrets);
     const { uid } = user === undefined ? { uid: undefined } : await resolveUser(user);
+    const remap = isContainer && files.length > 0 ? await this.#readIdRemap?.() : undefined;
     await this.#changing(async () => {
       if (isNew) await this.#memory.remove(directory);
       await this.#memory.makeDirectory(directory, isContainer ? 0o700 : 0o711);
@@ -57,7 +62,7 @@ export class InstanceFiles {
         for (const parent of parentsOf(file.path)) await this.#memory.makeDirectory(`${directory}/${parent}`, 0o755);
         const mode = Number.parseInt(use.mode ?? '0444', 8);
         // All users can enter the directory of a process.
-        const rights = isContainer ? { mode, uid: use.uid, gid: use.gid } : { mode: (mode & 0o700) | 0o400, uid };
+        const rights = isContainer ? { mode, ...ownerOnMachine(use, remap) } : { mode: (mode & 0o700) | 0o400, uid };
         await this.#memory.write(`${directory}/${file.path}`, value, {
           ...rights,
           ...(!file.isMounted && temporaryIn(directory)),
@@ -98,6 +103,11 @@ export class InstanceFiles {
       this.#known = undefined;
     }
   }
+}
+
+/** Returns the ids on the machine of the user and the group that a container names for a file. */
+function ownerOnMachine({ gid, uid }: Partial<IdRemap>, remap: IdRemap | undefined) {
+  return remap ? { uid: remap.uid + (uid ?? 0), gid: remap.gid + (gid ?? 0) } : { uid, gid };
 }
 
 const temporaryIn = (directory: string): { temporary: string } => ({ temporary: `${directory}/new` });

@@ -1,5 +1,6 @@
 // The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both
 // pass the same conformance suite.
+import type { IdRemap } from '#plan/volumes/id-remap.ts';
 import type { CallView, RecordText } from '#model/network/sidecar-view.ts';
 import type { DriverName, Node } from '#model/core/generated.ts';
 import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
@@ -157,6 +158,8 @@ export interface Engine {
   alive?(): Promise<ReadonlySet<string> | undefined>;
   /** Checks whether its containers run on the agent's own machine. Only with `isContainer`. */
   isOnThisMachine?(): Promise<boolean>;
+  /** Returns the ids that its containers have on this machine; undefined if those are their own. */
+  readIdRemap?(): Promise<IdRemap | undefined>;
   /** Returns the id of the new unit, or of the instance's existing one. */
   create(spec: UnitSpec): Promise<string>;
   /** Starts the unit. `usedCopies`: the volumes and paths on which an app of the cluster has already run. */

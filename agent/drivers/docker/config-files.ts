@@ -2,9 +2,11 @@
 // Guarantees: the files of a container stay as long as the container, over restarts of the agent and of the machine,
 // and nothing changes them. Other users of the machine can't read them.
 import { randomUUID } from 'node:crypto';
+import { chown } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { ContainerOptions } from '#model/apps/run.ts';
 import type { FileMount } from '#plan/core/unit.ts';
+import type { IdRemap } from '#plan/volumes/id-remap.ts';
 import { diskFiles } from '#platform/system/files.ts';
 
 export class ConfigFiles {
@@ -18,10 +20,11 @@ export class ConfigFiles {
 
   /**
    * Writes the files into a new subdirectory, and calls `create` with their mounts. Until that ends, `written` does not
-   * list the subdirectory, so that it is not pruned.
+   * list the subdirectory, so that it is not pruned. `owner`: root of the container, if that is not the machine's.
    */
   async provide<T>(
     files: NonNullable<ContainerOptions['files']>,
+    owner: IdRemap | undefined,
     create: (mounts: FileMount[]) => Promise<T>,
   ): Promise<T> {
     const name = randomUUID();
@@ -31,6 +34,7 @@ export class ConfigFiles {
       for (const [at, { content, mode, path }] of files.entries()) {
         const source = join(this.#directory, name, String(at));
         await diskFiles.write(source, content, Number.parseInt(mode, 8));
+        if (owner) await chown(source, owner.uid, owner.gid);
         mounts.push({ source, target: path });
       }
       return await create(mounts);

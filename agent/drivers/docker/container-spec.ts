@@ -395,6 +395,16 @@ export function orderOf(labels: Record<string, string>): string | undefined {
   return labels[labelNames.node] === '' ? labels[orderLabel] : undefined;
 }
 
+/** Throws `policy_refused` if a container needs rights or namespaces of the machine, which a remapped one can't have. */
+export function refuseHostNamespaces({ container = {} }: UnitSpec): void {
+  const shared = (['network', 'pid', 'ipc'] as const).find((field) => container[field] === 'host');
+  const setting = container.privileged ? 'run.privileged' : shared && `run.${shared}: host`;
+  if (setting)
+    throw new PhotonError('policy_refused', `Docker on this node has userns-remap, which does not allow ${setting}`, {
+      next: 'Remove that setting, or choose a node without userns-remap with placement',
+    });
+}
+
 export function containerBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,

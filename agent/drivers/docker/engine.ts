@@ -14,6 +14,7 @@ import {
   missingLimits,
 } from '#plan/apps/instances/engine-limits.ts';
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
+import { type IdRemap, idRemapOf } from '#plan/volumes/id-remap.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { BesideResult, FileMount, UnitNetwork } from '#plan/core/unit.ts';
@@ -61,6 +62,7 @@ import {
   labelsOf,
   lacksLimits,
   orderOf,
+  refuseHostNamespaces,
 } from './container-spec.ts';
 import { readSecretEnv } from '#agent/grants/env-file.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -231,7 +233,7 @@ export class DockerEngine implements ContainerEngine {
       forFiles,
       host: async () => (await this.#machineFacts()).Name,
     });
-    this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
+    this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman, () => this.readIdRemap());
     this.#networkVolumes = new NetworkVolumes(this.#changeClient, options);
     this.#names = new GivenNames(this.#changeClient, this.#log);
     this.#dataRoot = new DataRoot(this.#queryClient);
@@ -250,7 +252,13 @@ export class DockerEngine implements ContainerEngine {
     this.#starts = new StartQueue(this.#clock);
     this.#configFiles = new ConfigFiles(options.filesDirectory);
     const owner = `${options.clusterId} ${options.nodeId} ${options.filesDirectory}`;
-    this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
+    this.#mounts = new ContainerMounts({
+      owner,
+      ceiling: options.ceiling,
+      volumes: this.volumes,
+      readIdRemap: () => this.readIdRemap(),
+      log: this.#log,
+    });
     this.#targets = new MountTargets({
       ...options,
       docker: this.#queryClient,
@@ -336,6 +344,12 @@ export class DockerEngine implements ContainerEngine {
 
   async isOnThisMachine(): Promise<boolean> {
     return (await this.#machineFacts()).Name === hostname();
+  }
+
+  async readIdRemap(): Promise<IdRemap | undefined> {
+    // Only root can give files to the users of containers.
+    if (process.getuid?.() !== 0 || !(await this.isOnThisMachine())) return undefined;
+    return idRemapOf(await this.#machineFacts());
   }
 
   /** Returns the ids of the containers with a process, from the names of cgroups; undefined if /proc can't be read. */
@@ -470,6 +484,7 @@ export class DockerEngine implements ContainerEngine {
       throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, {
         next: 'Set run.image',
       });
+    if (idRemapOf(await this.#machineFacts())) refuseHostNamespaces(spec);
     const secretEnv = await readSecretEnv(spec, diskFiles, this.#options.ceiling);
     const { image } = spec;
     return this.#networkVolumes.provide(spec, secretEnv, (provided, appEnv) =>
@@ -519,12 +534,13 @@ export class DockerEngine implements ContainerEngine {
     if (!canReadPrivateFiles(await this.#machineFacts()))
       throw new PhotonError(
         'process_failed',
-        "with SELinux or user namespaces, containers can't read run.files or the files of secrets",
+        "with SELinux, or a userns-remap to a login user, containers can't read run.files or the files of secrets",
         {
           next: 'Put run.files into the image and use secrets as environment variables, or run the service on another node',
         },
       );
-    return this.#configFiles.provide(files, (mounts) => this.#create(spec, secretEnv, mounts));
+    const owner = await this.readIdRemap();
+    return this.#configFiles.provide(files, owner, (mounts) => this.#create(spec, secretEnv, mounts));
   }
 
   /** Creates the container of a spec, and returns its id. If the instance already has one, returns the id of that. */

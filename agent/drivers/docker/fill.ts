@@ -7,12 +7,14 @@ import { createReadStream } from 'node:fs';
 import { chmod, chown, mkdir, opendir, rename, stat } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import type { Archives } from '#agent/volumes/archives.ts';
+import type { ReadIdRemap } from '#agent/core/engines.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
 import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
+import type { IdRemap } from '#plan/volumes/id-remap.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { fillContainerBody } from './container-spec.ts';
@@ -26,13 +28,21 @@ export class VolumeFills {
   readonly #volumes: DockerVolumes;
   readonly #archives: Archives | undefined;
   readonly #isPodman: boolean;
+  readonly #readIdRemap: ReadIdRemap | undefined;
 
   /** `docker`: its timeout must allow for a copy of many files. */
-  constructor(docker: Docker, volumes: DockerVolumes, archives: Archives | undefined, isPodman = false) {
+  constructor(
+    docker: Docker,
+    volumes: DockerVolumes,
+    archives: Archives | undefined,
+    isPodman = false,
+    readIdRemap?: ReadIdRemap,
+  ) {
     this.#docker = docker;
     this.#volumes = volumes;
     this.#archives = archives;
     this.#isPodman = isPodman;
+    this.#readIdRemap = readIdRemap;
   }
 
   /**
@@ -111,7 +121,7 @@ export class VolumeFills {
         const filled = (await to.inspect()).Mounts.find(({ Destination }) => Destination === mount.target);
         // A running container may have written to it during the copy.
         if (directory !== undefined && filled && (await isEmpty(directory)))
-          await moveEntries(beside ?? filled.Source, directory);
+          await moveEntries(beside ?? filled.Source, directory, await this.#readIdRemap?.());
         await removeIfPresent(to);
         if (beside) await removeTree(beside);
         if (isNew) await marker.remove();
@@ -184,7 +194,7 @@ interface Parts {
 }
 
 /** Checks whether a directory is empty; false if the agent can't read it. */
-async function isEmpty(path: string): Promise<boolean> {
+export async function isEmpty(path: string): Promise<boolean> {
   const directory = await opendir(path).catch(() => undefined);
   try {
     return (await directory?.read()) === null;
@@ -210,11 +220,12 @@ async function emptyBeside(directory: string): Promise<string> {
 /**
  * Moves all entries to another directory. A rename opens nothing and follows no link, whatever an app has put there.
  */
-export async function moveEntries(from: string, to: string): Promise<void> {
+export async function moveEntries(from: string, to: string, remap?: IdRemap): Promise<void> {
   const { gid, mode, uid } = await stat(from);
   const below = (directory: string, name: Buffer): Buffer => Buffer.concat([Buffer.from(`${directory}/`), name]);
+  const isOfRoot = (uid === 0 && gid === 0) || (uid === remap?.uid && gid === remap.gid);
   // Otherwise it is as Docker creates a volume: the image may lack the directory.
-  if (uid !== 0 || gid !== 0 || mode !== 0o40755) {
+  if (!isOfRoot || mode !== 0o40755) {
     await chown(to, uid, gid);
     await chmod(to, mode);
   }

@@ -2,7 +2,7 @@
 // Guarantees: checks each of them when the container is created, and again at each start, and Docker mounts what was
 // checked. The list is a label of the container, so it survives restarts of the agent, of Docker and of the machine.
 import { existsSync } from 'node:fs';
-import { readdir, realpath, stat } from 'node:fs/promises';
+import { chown, readdir, realpath, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type Docker from 'dockerode';
 import {
@@ -20,9 +20,11 @@ import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { isScratch, mountPointsIn } from '#plan/grants/new-directories.ts';
 import { fileLabelOf } from '#plan/grants/relabel.ts';
+import { type IdRemap, isRemappedUser } from '#plan/volumes/id-remap.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { readMounts } from '#platform/system/fstab.ts';
 import { readBootId } from '#platform/system/machine-id.ts';
+import { isEmpty } from './fill.ts';
 import type { DataPlace } from './foreign-data.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';
 import type { DockerVolumes } from './volumes.ts';
@@ -112,6 +114,7 @@ export interface MountsOptions {
   owner: string;
   ceiling: Ceiling;
   volumes: DockerVolumes;
+  readIdRemap: () => Promise<IdRemap | undefined>;
   log: Log;
 }
 
@@ -256,11 +259,13 @@ export class ContainerMounts {
     if (source.kind === 'volume') {
       const directory = await volumes.checkUse(source.name, source.isExternal);
       if (source.isFile) return pinFile(pins, name + filePinSuffix, source, directory);
+      if (directory !== undefined) await this.#giveToContainers(directory, source.name);
       if (!source.isPrivate) return source.name;
       // The directory of a volume with a driver or options is empty while Docker has not mounted it.
       return pinPrivate(pins, name + volumePinMark + source.name, source.name, await volumes.directoryOf(source.name));
     }
     return withHostPath(source, ceiling, async (found) => {
+      if (source.kind === 'write') await this.#giveToContainers(found.held, source.path);
       if (source.isPrivate && (found.stats.isDirectory() || found.stats.isFile()))
         return pinPrivate(pins, name, source.path, found.held);
       const isDeviceDirectory = source.kind === 'device' && found.stats.isDirectory();
@@ -270,6 +275,24 @@ export class ContainerMounts {
       else if ((await pinDevices(pins, name, found, source)) === 0) throw noDevice(source);
       return pins.pathOf(name);
     });
+  }
+
+  /**
+   * If Docker remaps users, gives an empty directory to root of the containers, as Docker does with those that it
+   * creates. The owner of other data stays, and gets a warning.
+   */
+  async #giveToContainers(directory: string, source: string): Promise<void> {
+    const remap = await this.#options.readIdRemap();
+    if (!remap) return;
+
+    const stats = await stat(directory);
+    const isWorldWritable = (stats.mode & 0o002) !== 0;
+    if (!stats.isDirectory() || isWorldWritable || isRemappedUser(remap, stats.uid)) return;
+    if (await isEmpty(directory)) return chown(directory, remap.uid, remap.gid);
+    this.#options.log.warn(
+      { source },
+      `containers can't write to this directory, because Docker has userns-remap. If they must, add ${remap.uid} to the uid of each file, and ${remap.gid} to its gid`,
+    );
   }
 
   #warn(error: unknown): void {

@@ -41,7 +41,13 @@ async function created(
   MountLabel = own,
   ceiling?: Ceiling,
 ): Promise<() => Promise<void>> {
-  const mounts = new ContainerMounts({ owner: top, ceiling, volumes: {} as DockerVolumes, log: silentLog });
+  const mounts = new ContainerMounts({
+    owner: top,
+    ceiling,
+    volumes: {} as DockerVolumes,
+    readIdRemap: () => Promise.resolve(undefined),
+    log: silentLog,
+  });
   const spec = unitSpec({ volumes: [{ source: '', target: '/data', readOnly: true, ...volume }] });
   const Labels = await mounts.forCreate(spec, ({ container }) => Promise.resolve(container?.labels));
   return () => mounts.relabel({ Config: { Labels }, MountLabel } as Docker.ContainerInspectInfo);

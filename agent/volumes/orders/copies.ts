@@ -5,15 +5,17 @@ import { constants } from 'node:fs';
 import { lstat, mkdir, open, opendir, rename, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
+import type { ReadIdRemap } from '#agent/core/engines.ts';
 import { refused } from '#agent/core/policy.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { isRuntimePath, normalizePath } from '#model/core/path.ts';
 import { outdatedName } from '#model/volumes/slot-volumes.ts';
-import { accessBeyond } from '#plan/grants/host-access.ts';
+import { accessBeyond, parseAccess } from '#plan/grants/host-access.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
 import type { Clock, VolumeDirectories } from '#platform/ports.ts';
 import { replaceIfMissing } from '#agent/volumes/find-copy.ts';
+import { openUserNamespace } from '#agent/volumes/user-namespace.ts';
 import type { OrderRun, OrderTools } from './handler.ts';
 import { processUsing } from './directory-in-use.ts';
 
@@ -22,6 +24,7 @@ export interface CopiesOptions extends Pick<OrderTools, 'grantOf' | 'marks' | 'u
   /** Undefined if no enabled driver has named volumes. */
   named: VolumeDirectories | undefined;
   ceiling: Ceiling;
+  readIdRemap?: ReadIdRemap;
   /** Whether the agent runs as root. Only root can read all files of an app, and keep their owners. */
   isRoot: boolean;
 }
@@ -62,6 +65,19 @@ export class Copies {
     await replaceIfMissing(real);
     await using handle = await open(real, constants.O_DIRECTORY | constants.O_NOFOLLOW);
     return await use({ real, held: `/proc/${process.pid}/fd/${handle.fd}` });
+  }
+
+  /** Returns the user namespace that shows files with the owners that containers see; undefined if the agent's does. */
+  async userNamespace(): Promise<string | undefined> {
+    const remap = await this.#options.readIdRemap?.();
+    return remap && openUserNamespace(remap);
+  }
+
+  /** The same for one copy. The directory of an app that is no container has the owners of the machine. */
+  async userNamespaceOf({ service, source }: OrderVolume): Promise<string | undefined> {
+    const granted = source.startsWith('/') ? (this.#options.grantOf(service)?.access ?? []) : [];
+    const isOfProcess = granted.some((access) => ['process', 'unit', 'wasi'].includes(parseAccess(access).kind));
+    return isOfProcess ? undefined : this.userNamespace();
   }
 
   /** Checks whether a copy exists and has any entry. */

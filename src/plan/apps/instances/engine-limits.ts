@@ -2,6 +2,7 @@
 import { resolveRun } from '#model/apps/run.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Service } from '#model/core/generated.ts';
+import { idRemapOf } from '#plan/volumes/id-remap.ts';
 
 /** A part of that answer. */
 export interface EngineInfo {
@@ -10,6 +11,7 @@ export interface EngineInfo {
   PidsLimit?: boolean;
   CPUSet?: boolean;
   SecurityOptions?: string[];
+  DockerRootDir?: string;
 }
 
 /** Returns the limits that the engine's machine can't enforce, because it lacks their cgroup controller. */
@@ -38,9 +40,13 @@ export function ignoredLimits(
   return missing.filter((name) => limits[name] !== undefined);
 }
 
-/** Checks whether containers can read a file in a private directory, whose label is not theirs. */
-export function canReadPrivateFiles({ SecurityOptions: options = [] }: EngineInfo): boolean {
-  return !options.some((option) => /^name=(selinux|userns)\b/.test(option));
+/**
+ * Checks whether containers can read a file that the agent writes for them. With SELinux its label is not theirs, and
+ * with remapped users the agent must know their ids.
+ */
+export function canReadPrivateFiles(info: EngineInfo): boolean {
+  const has = (pattern: RegExp): boolean => info.SecurityOptions?.some((option) => pattern.test(option)) === true;
+  return !has(/^name=selinux\b/) && (!has(/^name=userns\b/) || idRemapOf(info) !== undefined);
 }
 
 /**

@@ -1,0 +1,42 @@
+// Docker's userns-remap: the users of containers have other ids on the machine, and so have their files.
+
+/** The ids that root in a container has on the machine. Those of the other users and groups follow them. */
+export interface IdRemap {
+  uid: number;
+  gid: number;
+}
+
+/** How many users, and how many groups, Docker gives to containers by default. */
+const remappedIds = 65_536;
+
+/**
+ * Returns the remapping from Docker's response to `GET /info`, whose data directory then ends with the ids of root.
+ * Returns undefined without one, and if root becomes a login user: the other ids then do not follow it.
+ */
+export function idRemapOf(info: { DockerRootDir?: string; SecurityOptions?: string[] }): IdRemap | undefined {
+  if (!info.SecurityOptions?.includes('name=userns')) return undefined;
+  const [, uid = 0, gid = 0] = (/\/(\d+)\.(\d+)$/.exec(info.DockerRootDir ?? '') ?? []).map(Number);
+  return uid >= remappedIds && gid >= remappedIds ? { uid, gid } : undefined;
+}
+
+/** Checks whether a user of the machine is one of the containers. */
+export const isRemappedUser = (remap: IdRemap, uid: number): boolean =>
+  uid >= remap.uid && uid < remap.uid + remappedIds;
+
+/**
+ * Returns a uid_map or gid_map in which the ids of containers, from `root` on, change places with the machine's first
+ * ones. It has all the `total` ids of the machine, so that its root can use every file, and no owner is lost.
+ */
+export function swappedIdMap(root: number, total: number): string {
+  const end = root + remappedIds;
+  const ranges = [
+    { inside: 0, outside: root, count: remappedIds },
+    { inside: remappedIds, outside: remappedIds, count: root - remappedIds },
+    { inside: root, outside: 0, count: remappedIds },
+    { inside: end, outside: end, count: total - end },
+  ];
+  return ranges
+    .filter(({ count }) => count > 0)
+    .map(({ inside, outside, count }) => `${inside} ${outside} ${count}\n`)
+    .join('');
+}

@@ -1,8 +1,10 @@
 // `photoncloud-agent join`: gives the machine an identity, and starts its agent.
+import { existsSync } from 'node:fs';
+import { runProgram } from '#platform/system/exec.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
-import { currentRelease, linkRelease, ownRelease, startUnit } from '#platform/system/release.ts';
+import { currentRelease, linkRelease, ownRelease, startUnit, unitFileOf } from '#platform/system/release.ts';
 import { hasSystemd } from '#platform/system/systemd.ts';
 import { systemRandom } from '#platform/random.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -14,7 +16,7 @@ import { hasJoined } from '#agent/certificates/node-certificate.ts';
 import { joinCluster } from './join/join.ts';
 import { runsAlready } from './join/already-running.ts';
 import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
-import { wireguardUnit } from '#model/install/installation.ts';
+import { dockerProxy, installPaths, wireguardUnit } from '#model/install/installation.ts';
 
 type JoinFlags = NonNullable<Flags['join']>;
 
@@ -46,6 +48,9 @@ export async function runJoin(file: string, join: JoinFlags, signal: AbortSignal
     keepExistingIdentity(thrown, join),
   );
 
+  const lacksProxy = config.docker.socket === dockerProxy.socket && !existsSync(unitFileOf(dockerProxy.unit));
+  if (isInstalled && lacksProxy) await harden(signal);
+
   const isRunning = await runsAlready(config);
   const usesSystemd = isInstalled && join.start && file === defaultConfigFile && hasSystemd();
   const mesh = await readWireguardState(diskFiles, pathsOf(config.data_dir));
@@ -69,6 +74,11 @@ export async function runJoin(file: string, join: JoinFlags, signal: AbortSignal
   }
   say(`starting its agent; from now on, start it with: photoncloud-agent --config ${file}`);
   return config;
+}
+
+async function harden(signal: AbortSignal): Promise<void> {
+  say('hardening this machine, as its cluster is hardened');
+  say((await runProgram(`${installPaths.current}/photoncloud-ctl`, ['machine', 'harden'], { signal })).trimEnd());
 }
 
 /**

@@ -5,9 +5,10 @@ import { stringify } from 'smol-toml';
 import { hasDocker } from '#platform/system/docker-presence.ts';
 import { findBeside, findProgram } from '#platform/system/exec.ts';
 import { currentRelease, ownRelease } from '#platform/system/release.ts';
+import { hasSystemd } from '#platform/system/systemd.ts';
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 import { containerEngines } from '#model/nodes/container-engines.ts';
-import { installPaths } from '#model/install/installation.ts';
+import { dockerProxy, installPaths } from '#model/install/installation.ts';
 import { freeRange, networkPools } from '#plan/install/ranges.ts';
 import type { ClusterFacts } from '#api/protocol.ts';
 
@@ -16,6 +17,8 @@ export interface FoundParts {
   dockerSocket: string | undefined;
   /** Whether Podman has its socket, and the machine has no Docker. */
   hasPodman?: boolean;
+  /** Whether this is an installed release under systemd, which can set up the proxy of the Docker socket. */
+  canHarden?: boolean;
   /** Path of the program. */
   caddy: string | undefined;
   /** Its command. */
@@ -39,6 +42,7 @@ export async function findParts(): Promise<FoundParts> {
   return {
     dockerSocket: isDocker && docker?.isSocket() ? dockerSocket : undefined,
     ...(!isDocker && podman?.isSocket() && process.getuid?.() === 0 && { hasPodman: true }),
+    canHarden: process.getuid?.() === 0 && hasSystemd() && (await ownRelease()) !== undefined,
     caddy: await findProgram('caddy'),
     meshAgent: await findMeshAgent(),
     networkPool: freeRange(networkPools, await hostSubnets()),
@@ -73,6 +77,7 @@ export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, fou
     `${comment}\n[${name}]\n${stringify(fields)}`;
   const pool = (found.networkPool ?? networkPools[0]) === networkPools[0] ? {} : { network_pool: found.networkPool };
   const socket = found.hasPodman ? podmanSocket : found.dockerSocket;
+  const proxy = cluster.hardened && found.canHarden && !found.hasPodman ? { socket: dockerProxy.socket } : {};
   const api = [...new Set([...apis, ...controllers])];
   return [
     `# Created by photoncloud-agent join. Edit it as needed: no program changes it.\n${stringify({ data_dir: dataDir })}`,
@@ -86,6 +91,7 @@ export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, fou
       : section('docker', `# ${socket} was found.`, {
           enabled: true,
           ...(found.hasPodman && { engine: 'podman' }),
+          ...proxy,
           ...pool,
         }),
     found.meshAgent === undefined

@@ -7,6 +7,7 @@ import { commandLine, commandName } from '#model/core/advice.ts';
 import type { Clock, Files, Random } from '#platform/ports.ts';
 import { normalizedIp } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { dockerProxy } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { findRoot, type FoundRoot } from '#api/find-root.ts';
@@ -410,5 +411,9 @@ async function makeConfig(
   const config = parseAgentConfig(text, configFile);
   await interfaces.files.write(configFile, text, 0o600);
   interfaces.say(`wrote ${configFile}`);
+  if (cluster.hardened && config.docker.socket !== dockerProxy.socket)
+    interfaces.say(
+      'WARN  this machine is not hardened, unlike its cluster: that needs Docker, systemd, and a package of PhotonCloud',
+    );
   return config;
 }

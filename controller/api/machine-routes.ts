@@ -407,7 +407,13 @@ export class MachineRoutes {
     const environment = known.environment();
     if (environment === undefined)
       throw new PhotonError('store_unreachable', 'the record of the cluster is not known yet');
-    return { cluster_id: clusterId, environment, endpoints: [...endpoints()], controllers: known.controllers() };
+    return {
+      cluster_id: clusterId,
+      environment,
+      endpoints: [...endpoints()],
+      controllers: known.controllers(),
+      ...(known.isHardened() && { hardened: true }),
+    };
   }
 }
 

@@ -94,6 +94,7 @@ export function openClusterCache(options: ClusterCacheOptions) {
 
   return {
     environment: () => records.meta?.environment,
+    isHardened: () => records.meta?.hardened === true,
     floating: { current: () => floatingAddressOf(records.meta), onChange: subscriberOf(mirror, [metaKey]) },
 
     /**

@@ -64,7 +64,7 @@ function readWaiting({ fields }: ApiAnswer): JoinOutcome {
 
 /** Reads the cluster's facts from an answer. The configuration's own checks validate the texts later. */
 function readFacts(api: string, { fields }: ApiAnswer): { nodeId: string; cluster: ClusterFacts } {
-  const { node_id: nodeId, cluster_id, environment, endpoints, controllers } = fields;
+  const { node_id: nodeId, cluster_id, environment, endpoints, controllers, hardened } = fields;
   const texts = (value: unknown): value is string[] =>
     Array.isArray(value) && value.every((value) => typeof value === 'string');
   if (
@@ -74,7 +74,10 @@ function readFacts(api: string, { fields }: ApiAnswer): { nodeId: string; cluste
     texts(endpoints) &&
     texts(controllers)
   )
-    return { nodeId, cluster: { cluster_id, environment, endpoints, controllers } };
+    return {
+      nodeId,
+      cluster: { cluster_id, environment, endpoints, controllers, ...(hardened === true && { hardened }) },
+    };
   throw new PhotonError('api_unreachable', 'the response does not follow the API', {
     where: api,
     expected: 'node_id, cluster_id, environment, endpoints and controllers',

@@ -67,6 +67,8 @@ export interface ClusterFacts {
   endpoints: string[];
   /** `https://HOST:PORT` of every live controller. */
   controllers: string[];
+  /** A machine that joins hardens itself. */
+  hardened?: true;
 }
 
 /** A machine asks to become a node, and for a certificate for the key in `csr_pem`. */

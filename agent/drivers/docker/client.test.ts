@@ -47,21 +47,19 @@ test('docs/guides/docker-socket-proxy.md lists the families of the Docker API th
   );
 });
 
-test('the proxy in docs/guides/docker-socket-proxy.md allows these families and no others', () => {
+test('the proxy of a hardened machine allows these families and no others', () => {
+  const unitFile = 'src/package/units/photoncloud-docker-proxy.service';
+  const unit = readFileSync(join(import.meta.dirname, '../../..', unitFile), 'utf8');
   for (const method of ['GET', 'POST', 'PUT', 'DELETE']) {
-    const [, pattern = ''] = new RegExp(`'-allow${method}=(.+)'`).exec(page) ?? [];
-    const allowed = Object.entries(requests).filter(([, path]) => new RegExp(`^${pattern}$`).test(`/v1.41${path}`));
+    const [, pattern = ''] = new RegExp(`method ${method} . . path_reg (\\S+)`).exec(unit) ?? [];
+    const allowed = Object.entries(requests).filter(([, path]) => new RegExp(pattern).test(`/v1.41${path}`));
     const used = Object.keys(usedApi).filter((family) => usedApi[family]?.includes(method));
     assert.deepEqual(
       allowed.map(([family]) => family),
       used,
-      `correct -allow${method} in docs/guides/docker-socket-proxy.md`,
+      `correct the rule for ${method} in ${unitFile}`,
     );
   }
-  const [, variables = ''] = /docker-socket-proxy\) needs `(.+?)`/.exec(page) ?? [];
-  const byDefault = ['EVENTS', 'PING', 'VERSION'];
-  const families = variables.split(' ').map((variable) => variable.replace('=1', ''));
-  assert.deepEqual([...families.filter((name) => name !== 'POST'), ...byDefault].sort(), Object.keys(usedApi).sort());
 });
 
 test('each request belongs to one family; a command in a container is EXEC', () => {

@@ -28,6 +28,10 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, node: Comm
     )
     .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
     .option('--allow-from <cidr...>', 'networks that ufw admits to the store and the agents, besides the nodes')
+    .option(
+      '--hardened',
+      'set up a proxy of the Docker socket, userns-remap if Docker has no data, and a strict sandbox for new apps',
+    )
     .option('--no-ingress', 'serve no routes on this machine')
     .addOption(
       new Option(
@@ -129,6 +133,10 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
     .runAlone(async ({ ingress, wireguard }) =>
       (await import('#install/machine/machine.ts')).prepare(host, ingress, wireguard),
     );
+  machine
+    .command('harden')
+    .description('set up the proxy of the Docker socket and userns-remap, for a hardened cluster')
+    .runAlone(async () => (await import('#install/machine/hardening.ts')).harden(host));
   machine
     .command('reconnect <ip>')
     .description("point this machine's programs at the first machine of the cluster")

@@ -42,6 +42,7 @@ interface Target extends RemoteMachine {
   nodeId: string;
   isNew: boolean;
   isInMesh: boolean;
+  isHardened: boolean;
 }
 
 const tokenMs = 15 * 60_000;
@@ -108,6 +109,7 @@ async function examine(
   const output = await shell.run(describeScript);
   const meta = await readMeta(context);
   const isInMesh = anyMeshOf(meta) !== undefined;
+  const isHardened = meta.hardened === true;
   try {
     const machine = readRemote(output, { isIngress: isIngress(options), isInMesh, nowMs: context.clock.now() });
     const release = [...given, own].find((release) => release?.arch === machine.arch);
@@ -128,7 +130,7 @@ async function examine(
       throw new PhotonError('invalid_argument', `${other.shell.name} has the same host name`, {
         next: 'Add one machine at a time, with --node ID',
       });
-    return { ...machine, ...node, isInMesh, shell, release };
+    return { ...machine, ...node, isHardened, isInMesh, shell, release };
   } catch (thrown) {
     const { code, message, next = '' } = asPhotonError(thrown);
     throw new PhotonError(code, message, { where: shell.name, next });
@@ -194,6 +196,8 @@ async function add(
   for (const { advice, message, result } of troubles) say(`${result.toUpperCase()} ${message}; ${advice}`);
   if (troubles.some(({ result }) => result === 'fail'))
     throw new PhotonError('unsupported', 'this machine cannot become a node yet');
+  if (target.isHardened)
+    for (const line of (await shell.run(`${dir}/photoncloud-ctl machine harden`)).split('\n')) if (line) say(line);
   if (isNew)
     await rememberDestination(
       { ...context, env: options.env },

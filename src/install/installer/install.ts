@@ -33,6 +33,8 @@ import { isKeyFile, storeMarks } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
 import { type CreationFlags, hasCreationFlags, refuseInstallFlags } from '#plan/install/flags.ts';
 import { describeChange, type InstallChange, type InstallRequest, planInstall } from '#plan/install/install.ts';
+import { warning } from '#plan/install/machine-checks.ts';
+import { planHardening, planProxy } from '#plan/install/hardening.ts';
 import { type ClusterSection, readTable } from '#platform/config.ts';
 import { addressTowards, anywhere, isOwnAddress } from '#platform/net/host-subnets.ts';
 import { runProgram } from '#platform/system/exec.ts';
@@ -42,9 +44,9 @@ import { type Release, startUnit } from '#platform/system/release.ts';
 import { endNewStore } from '#install/store/new-store.ts';
 import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } from '#install/backup/backup-file.ts';
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from '#install/machine/access.ts';
-import { insist, runAsAdmin } from '#install/machine/admin.ts';
+import { adminEnvironment, insist, runAsAdmin } from '#install/machine/admin.ts';
 import { createStore, dataIn, hasCompleteStore, hasMark, moveEntry } from '#install/store/data-directories.ts';
-import type { InstallHost } from '#install/context.ts';
+import { closingAfter, type InstallHost } from '#install/context.ts';
 import { type ExternalCaFlags, readExternalCa, requestExternalCa } from './external-ca.ts';
 import { firstLogin } from './first-admin.ts';
 import { tryTool, readMachine } from '#install/machine/facts.ts';
@@ -56,6 +58,7 @@ import {
   requireSystemd,
   createUsers,
 } from '#install/machine/machine.ts';
+import { applyHardening, readHardening, usesDockerProxy } from '#install/machine/hardening.ts';
 import { changeSettings } from '#install/machine/settings.ts';
 import { agentPaths, knownSettings, type KnownSettings } from '#install/machine/readiness.ts';
 import {
@@ -74,7 +77,7 @@ import { apiInMesh, type MeshPlace } from '#plan/install/wireguard.ts';
 import { firstAddressOf } from '#plan/network/wireguard/addresses.ts';
 import { readUnitState } from '#platform/system/systemd.ts';
 import { readWireguardFacts } from '#platform/system/wireguard.ts';
-import { checkedMeta } from '#ops/store/change.ts';
+import { changeRecord, checkedMeta } from '#ops/store/change.ts';
 
 export interface InstallOptions extends RestoreOptions, ExternalCaFlags {
   /** The id of a new cluster. */
@@ -84,6 +87,7 @@ export interface InstallOptions extends RestoreOptions, ExternalCaFlags {
   network?: ClusterMeta['network'];
   wireguardRange?: string;
   ingress: boolean;
+  hardened?: boolean;
   environment?: string;
   serviceRange?: string;
   allowFrom?: string[];
@@ -132,6 +136,7 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
     user,
     backup,
     backupAt,
+    ...(await hardeningOf(host, options)),
     isIngress: options.ingress,
     // An interrupted run may have had the flag, and a mesh assigns its addresses.
     isAddressFixed: (options.ip ?? options.interface) !== undefined || cluster.ip !== (await addressTowards(anywhere)),
@@ -178,6 +183,34 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   const code = await finish(run);
   if (backup && code === exitCodes.done && !(await isFrozen(host))) await saveUnfinished(undefined);
   return code;
+}
+
+/** Plans what `--hardened` asks for. Without the flag, it only repairs a proxy that the agent uses. */
+async function hardeningOf(
+  host: InstallHost,
+  { hardened }: InstallOptions,
+): Promise<Pick<InstallRequest, 'hardening' | 'hardensCluster'>> {
+  if (!hardened) return (await usesDockerProxy()) ? { hardening: planProxy(await readHardening()) } : {};
+
+  const meta = existsSync(installPaths.config) ? await readMeta(host).catch(() => undefined) : undefined;
+  return { hardening: planHardening(await readHardening()), hardensCluster: meta?.hardened !== true };
+}
+
+/** Marks the cluster as hardened, and warns of the other nodes that it has already. */
+async function hardenCluster(host: InstallHost): Promise<void> {
+  const { signal, terminal } = host;
+  await insist(signal, 'the store', async () =>
+    closingAfter(await host.open({ timeout: '30s' }, { env: adminEnvironment, terminal }), async (context) => {
+      await changeRecord(context, 'cluster', [], (meta) => ({ ...meta, hardened: true }));
+      return true;
+    }),
+  );
+
+  const ownId = (await ownNode(host))?.node_id;
+  const others = (await runAsAdmin<Node[]>(host, ['get', 'node'])).filter(({ node_id: id }) => id !== ownId);
+  if (others.length === 0) return;
+  const message = `this command does not harden the other nodes: ${others.map(({ node_id: id }) => id).join(', ')}`;
+  printTroubles(terminal, [warning(message, `run on each of them: ${commandLine('install', { hardened: true })}`)]);
 }
 
 /**
@@ -422,6 +455,10 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
       await saveBackupKeys(installPaths.ca, keys);
       return run.host.terminal.out(recoveryKeyText(recoveryKey));
     }
+    case 'harden_machine':
+      return void printTroubles(run.host.terminal, await applyHardening(change.step, run.host.signal));
+    case 'harden_cluster':
+      return hardenCluster(run.host);
     case 'create_users':
       return createUsers();
     case 'write_settings':
@@ -505,10 +542,12 @@ async function joinOwnCluster({ clusterId, host, ip, isAddressFixed, isIngress, 
   // A machine may not reach its own address outside the mesh.
   const apis = mesh ? [`https://${ip}:${installPorts.controller}`] : controllers;
   const args = ['join', ...apis, '--ca-fingerprint', fingerprint, '--ip', mesh?.place.endpoint ?? ip, '--no-start'];
-  await runProgram(`${installPaths.current}/photoncloud-agent`, args, {
+  const output = await runProgram(`${installPaths.current}/photoncloud-agent`, args, {
     env: { PHOTONCLOUD_JOIN_TOKEN: token },
     signal: host.signal,
   });
+  // A machine hardens itself when it joins a hardened cluster, as after a restore without --hardened.
+  for (const [line] of output.matchAll(/^(hardening|WARN| +do:) .*\n/gm)) host.terminal.err(line);
   if (!isAddressFixed) await changeSettings(defaultConfigFile, clusterId, { node: { follow_address: true } });
 }
 
@@ -563,8 +602,11 @@ Users must log in again, because a restore ends all sessions.${backup?.target ? 
     // A new cluster has no target yet, and a restored one is still sending its first backup.
     const found = (await runAsAdmin<Finding[]>(host, ['doctor']))
       .filter(({ check, result }) => result !== 'pass' && check !== 'backup')
-      // Only the operator can unseal the cluster, after this command.
-      .map((finding): Finding => (finding.reason === 'sealed' ? { ...finding, result: 'warn' } : finding));
+      // Only the operator can unseal the cluster, after this command. No installation repairs the audit log.
+      .map(
+        (finding): Finding =>
+          finding.reason === 'sealed' || finding.check === 'audit' ? { ...finding, result: 'warn' } : finding,
+      );
     troubles = found.map((finding) => ({ ...finding, message: `${finding.check}: ${finding.message}` })) as Trouble[];
     return performance.now() > until || !found.some(mayPassSoon) || undefined;
   });

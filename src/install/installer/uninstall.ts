@@ -8,6 +8,7 @@ import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import {
   appJournal,
+  dockerProxy,
   etcdPaths,
   installPaths,
   linkedPrograms,
@@ -22,17 +23,19 @@ import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { takenOverSuffix } from '#model/stacks/takeover.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
 import { isPurged } from '#plan/install/files.ts';
+import { daemonJson, parseSettings } from '#plan/install/machine-checks.ts';
 import { ownUfwRules } from '#plan/install/ufw.ts';
 import { readTable } from '#platform/config.ts';
 import { askEngine } from '#platform/system/engine-request.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { runUfw } from '#platform/system/ufw.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { removeShortLinkScript, removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
+import { removeShortLinkScript, removeUnit, scopeDropIns, startUnit, unitFileOf } from '#platform/system/release.ts';
 import { endTrial } from '#install/upgrade/activate.ts';
 import type { InstallHost } from '#install/context.ts';
 import { deletePaths } from '#install/store/data-directories.ts';
 import { tryTool } from '#install/machine/facts.ts';
+import { usesDockerProxy } from '#install/machine/hardening.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
 /** Removes PhotonCloud from this machine after a confirmation, and with `purge` its data too. */
@@ -61,6 +64,8 @@ export async function uninstall(
   await removeUnit(rescueUnit);
   if (existsSync(defaultConfigFile)) {
     terminal.err(`removing apps and rules${purge ? ', and deleting volumes' : ''}\n`);
+    // An earlier run has removed the proxy, and the agent's settings still name it.
+    if (await usesDockerProxy()) await startUnit(dockerProxy.unit);
     const agentOutput = await runProgram(join(release.dir, 'photoncloud-agent'), [
       'clean',
       ...(purge ? ['--volumes'] : []),
@@ -71,6 +76,8 @@ export async function uninstall(
     });
     terminal.out(agentOutput);
   }
+  // After `clean`, which reaches Docker through it.
+  await removeUnit(dockerProxy.unit);
   // Even after an installation that failed before the machine joined.
   if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();
   await removeUnit(wireguardUnit);
@@ -78,6 +85,8 @@ export async function uninstall(
     await runUfw(['delete', ...rule.split(' ')]);
   if (purge) await deleteData(pathsToPurge);
   terminal.out(`PhotonCloud no longer runs on this machine.\n`);
+  if (parseSettings((await diskFiles.read(daemonJson)) ?? '')?.['userns-remap'])
+    terminal.out(`userns-remap stays in ${daemonJson}: without it, Docker would not show its images and volumes.\n`);
   if (purge && typeof dataDir === 'string' && existsSync(dataDir))
     terminal.out(`${dataDir} stays, because it may have other files. It has the node's keys: delete it yourself.\n`);
   if (!purge && pathsToPurge.length > 0)

@@ -10,7 +10,13 @@ import { parse } from 'smol-toml';
 import { containerEngines, dockerSnapUnit } from '#model/nodes/container-engines.ts';
 import { defaultNetworkPool } from '#model/network/defaults.ts';
 import { dependencies } from '#model/install/dependencies.ts';
-import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
+import {
+  installPaths,
+  type Unit,
+  type UnitProgram,
+  unitProgramNames,
+  unitPrograms,
+} from '#model/install/installation.ts';
 import { defaultConfigFile, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
 import { daemonJson, startablePrograms } from '#plan/install/machine-checks.ts';
@@ -112,7 +118,7 @@ export async function isAccepted(socket: Socket): Promise<boolean> {
 }
 
 /** Checks whether a program's unit is active and enabled, and has the unit file of the current release. */
-async function isRunning(program: UnitProgram): Promise<boolean> {
+export async function isRunning(program: Unit): Promise<boolean> {
   const { isActive, isEnabled } = await readUnitState(program);
   return (
     isActive &&

@@ -96,12 +96,17 @@ export async function changeMachine(change: MachineChange, release: Release): Pr
   }
 }
 
-async function turnOnLiveRestore(settings: string): Promise<void> {
-  // dockerd does not start if a flag and the file have the same setting. One that was stopped could not say so before.
-  if ((await askDocker())?.liveRestore) return;
+/** Replaces Docker's settings, and keeps the mode and the group of their file, and a symlink to it. */
+export async function writeDaemonJson(settings: string): Promise<void> {
   const file = await realpath(daemonJson).catch(() => daemonJson);
   const before = await stat(file).catch(() => undefined);
   await diskFiles.write(file, settings, (before?.mode ?? 0o644) & 0o777, before?.gid);
+}
+
+async function turnOnLiveRestore(settings: string): Promise<void> {
+  // dockerd does not start if a flag and the file have the same setting. One that was stopped could not say so before.
+  if ((await askDocker())?.liveRestore) return;
+  await writeDaemonJson(settings);
   await systemctl('reload', 'docker.service');
   // The reload is only a signal. If it has no effect, `doctor` reports that.
   for (let tries = 0; tries < 50 && !(await askDocker())?.liveRestore; tries++) await sleep(100);

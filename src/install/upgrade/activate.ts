@@ -9,11 +9,11 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
-import { installPaths, rescueUnit, type UnitProgram } from '#model/install/installation.ts';
+import { dockerProxy, installPaths, rescueUnit, type UnitProgram } from '#model/install/installation.ts';
 import { checkFit } from '#plan/install/upgrade/upgrade.ts';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import { diskFiles } from '#platform/system/files.ts';
+import { diskFiles, unlessMissing } from '#platform/system/files.ts';
 import {
   currentRelease,
   keepRelease,
@@ -101,6 +101,7 @@ async function tryRelease(
   await beginTrial(previous);
   try {
     await linkRelease(release);
+    await updateDockerProxy();
     for (const program of programs) if (await isCurrent(release)) await followCurrent(program);
     await awaitReadiness({ signal, terminal }, release, programs);
     // Once the timer is stopped, no revert can begin.
@@ -161,6 +162,13 @@ async function followCurrent(program: UnitProgram): Promise<void> {
   await startUnit(program);
 }
 
+/** Restarts the proxy of a hardened machine if the current release has another unit for it. Release 2.0.0 has none. */
+async function updateDockerProxy(): Promise<void> {
+  const installed = await diskFiles.read(unitFileOf(dockerProxy.unit));
+  const current = await unlessMissing(unitIn(installPaths.current, dockerProxy.unit), undefined);
+  if (installed && current && installed !== current) await startUnit(dockerProxy.unit, 'restart');
+}
+
 /** Syncs the units' directories: a power cut must not lose the link that enables a unit, nor bring it back. */
 const syncUnits = (): Promise<string> =>
   runProgram('sync', [installPaths.units, join(installPaths.units, 'multi-user.target.wants')]);
@@ -212,6 +220,7 @@ async function revertNow(signal: AbortSignal): Promise<void> {
 export async function revert({ terminal }: InstallHost): Promise<number> {
   const release = await requireRelease();
   await linkRelease(release);
+  await updateDockerProxy().catch((thrown: unknown) => terminal.err(`${asPhotonError(thrown).explain()}\n`));
   // systemd retries a program that does not start, and the others must not wait for it.
   for (const program of await enabledPrograms())
     await followCurrent(program).catch((thrown: unknown) => terminal.err(`${asPhotonError(thrown).explain()}\n`));

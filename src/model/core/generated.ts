@@ -1327,7 +1327,7 @@ export interface Run {
      */
     read_only_root?: boolean;
     /**
-     * No capabilities but those of `cap_add`, no new privileges, and a limit of processes.
+     * No capabilities but those of `cap_add`, no new privileges, and a limit of processes. A hardened cluster sets it for a new service, unless it is `false`.
      */
     strict?: boolean;
     /**
@@ -2775,6 +2775,12 @@ export interface ClusterMeta {
    * Addresses or networks that ufw admits to the store, the agents and the sidecars, besides the nodes. `install --allow-from` sets it.
    */
   operator_networks?: AddressRanges;
+  /**
+   * New apps get a strict sandbox by default, and machines that join get a proxy of the Docker socket and `userns-remap`. `install --hardened` sets it.
+   *
+   * @default false
+   */
+  hardened?: boolean;
   /**
    * Whether a service may call another one if no policy with `access` applies. `init` sets `deny` if the store has TLS.
    *

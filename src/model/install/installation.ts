@@ -53,7 +53,14 @@ export const unitUsers = Object.values(unitPrograms).flatMap((program) => ('user
 export const wireguardUnit = 'photoncloud-wireguard';
 /** Serves the rescue page. It is not enabled: the agent's and the controller's units start it after a crash. */
 export const rescueUnit = 'photoncloud-rescue';
-export type Unit = UnitProgram | typeof wireguardUnit | typeof rescueUnit;
+
+/** The HAProxy between the agent and Docker on a hardened machine. */
+export const dockerProxy = {
+  unit: 'photoncloud-docker-proxy',
+  socket: '/run/photoncloud-docker-proxy/docker.sock',
+} as const;
+
+export type Unit = UnitProgram | typeof wireguardUnit | typeof rescueUnit | typeof dockerProxy.unit;
 
 /** Where the documentation is after an installation from a package or a tarball. */
 export const docsDirectory = `${installPaths.current}/share/doc/photoncloud/docs`;

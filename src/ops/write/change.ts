@@ -29,7 +29,7 @@ export interface Change {
   notes: (string | Advice)[];
   /** The volumes whose data the service no longer uses, as far as the notes name them. */
   unusedVolumes?: string[];
-  facts: WriteFacts & { author: Author };
+  facts: WriteFacts & { author: Author; getsStrictSandbox?: boolean };
   /** Replaces the whole record, including the fields of controllers and agents. */
   whole: boolean;
 }

@@ -34,6 +34,7 @@ const owners: {
     container_network: 'kept',
     wireguard_range: 'install',
     operator_networks: 'kept',
+    hardened: 'kept',
     mesh_access: 'kept',
     acme: 'kept',
     ingress: 'kept',

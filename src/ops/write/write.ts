@@ -12,10 +12,13 @@ import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import { secretCommand, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
+import { withStrictSandbox } from '#plan/apps/services/default-sandbox.ts';
+import { isOfDatabase } from '#plan/databases/records.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
 import { isDeployer } from '#plan/access/principal.ts';
 import { type Author, deployerSecretFinder, withAuthor } from '#plan/grants/authors.ts';
-import { readRecords } from '#ops/store/read.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
 import { deleteEndedLoginsBefore } from './ended-logins.ts';
@@ -73,10 +76,13 @@ export async function planChanges(
   };
   const manifests = await compute(context, () => documents.map(withVersions).map(withAuthorOfSecrets));
   const writer = await readWriter(context, manifests);
+  const isHardened = !whole && services.length > 0 && (await readRecord(context, 'cluster', []))?.hardened === true;
   const changes: Change[] = [];
   for (let at = 0; at < manifests.length; at += readsAtOnce) {
     const part = manifests.slice(at, at + readsAtOnce);
-    changes.push(...(await Promise.all(part.map((manifest) => planChange(context, manifest, whole, writer)))));
+    changes.push(
+      ...(await Promise.all(part.map((manifest) => planChange(context, manifest, { whole, writer, isHardened })))),
+    );
   }
   for (const { manifest, notes, record } of writer === 'reviewer' ? changes : []) {
     if (manifest.deployerInput !== undefined && (record as Service).run?.by_deployer)
@@ -106,9 +112,22 @@ function authorOf({ isByDeployer, isUnreviewed }: Manifest, writer: Author): Aut
   return isUnreviewed ? 'stored' : writer;
 }
 
-async function planChange(context: OpContext, manifest: Manifest, whole: boolean, writer: Author): Promise<Change> {
+/** Checks whether a manifest is a service of a user. The cluster decides itself how its databases and jobs run. */
+function isOfUser({ isInternal, kind, record }: Manifest): boolean {
+  return kind === 'service' && !isInternal && !isInternalJob(record as Service) && !isOfDatabase(record as Service);
+}
+
+async function planChange(
+  context: OpContext,
+  manifest: Manifest,
+  { isHardened, whole, writer }: { isHardened: boolean; whole: boolean; writer: Author },
+): Promise<Change> {
   const [{ kv }, writeFacts] = await Promise.all([context.store.get(manifest.key), readWriteFacts(context, manifest)]);
-  const facts = { ...writeFacts, author: authorOf(manifest, writer) };
+  const facts = {
+    ...writeFacts,
+    author: authorOf(manifest, writer),
+    getsStrictSandbox: isHardened && isOfUser(manifest),
+  };
   if (manifest.readAt !== undefined) await checkReadAt(context, manifest, kv, facts);
   const before = kv && (await recordBefore(context, kv));
   // Every program validates a stored record again, and without a limit.
@@ -147,7 +166,7 @@ function decide(
   const stored = base?.valid ? base.record : undefined;
   const record =
     manifest.kind === 'service'
-      ? withAuthor(desired.record as Service, stored as Service | undefined, facts.author)
+      ? serviceToStore(desired.record as Service, stored as Service | undefined, facts)
       : desired.record;
   if (base && !base.valid)
     notes.push(
@@ -174,6 +193,10 @@ function decide(
     facts,
     whole,
   };
+}
+
+function serviceToStore(desired: Service, stored: Service | undefined, facts: Change['facts']): Service {
+  return withAuthor(facts.getsStrictSandbox ? withStrictSandbox(desired, stored) : desired, stored, facts.author);
 }
 
 /** Leaves out `run.by_deployer` if it only follows from other differences. */

@@ -82,6 +82,25 @@ export interface DockerFacts {
   settings?: string;
 }
 
+/** What the hardening of a machine depends on. */
+export interface HardeningFacts {
+  /** Undefined if it is not installed. `settings`: the text of daemon.json. `state`: undefined if it is stopped. */
+  docker: { settings?: string | undefined; state: DockerState | undefined } | undefined;
+  /** Absent until the agent has settings. */
+  agent?: { usesDocker: boolean; socket?: string | undefined } | undefined;
+  hasApt: boolean;
+  hasHaproxy: boolean;
+  /** With the unit of the current release. */
+  isProxyRunning: boolean;
+  isLxc: boolean;
+}
+
+export interface DockerState {
+  isRemapped: boolean;
+  /** The kinds of things that it has, such as `images`. */
+  data: string[];
+}
+
 /** What a machine has of a cluster's first machine. */
 export interface ClusterFiles {
   /** The CA, or the administrator's configuration. */

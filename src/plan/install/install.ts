@@ -11,6 +11,7 @@ import {
 import type { Trouble } from '#plan/core/finding.ts';
 import { networkIn, subnetText } from '#plan/core/subnet.ts';
 import type { ClusterFiles, MachineFacts } from './facts.ts';
+import { describeHardening, type HardeningChange } from './hardening.ts';
 import { describeMachineChange, failure, type MachineChange, type Planned, planMachine } from './machine-checks.ts';
 import { freeRange, serviceRanges } from './ranges.ts';
 import { type MeshPlace, type WireguardFacts, wireguardTroubles } from './wireguard.ts';
@@ -20,7 +21,8 @@ export type ClusterChange =
   | { change: 'create_cluster'; serviceRange: string }
   | { change: 'start_wireguard'; place: MeshPlace }
   | { change: 'restore_cluster'; hasJoined: boolean }
-  | { change: 'create_users' | 'join' | 'create_recovery_key' }
+  | { change: 'create_users' | 'join' | 'create_recovery_key' | 'harden_cluster' }
+  | { change: 'harden_machine'; step: HardeningChange }
   | { change: 'write_settings' | 'start_unit'; program: UnitProgram }
   | { change: 'give_access'; user: string };
 export type InstallChange = MachineChange | ClusterChange;
@@ -36,6 +38,10 @@ export interface InstallRequest {
   mesh?: { place: MeshPlace; facts: WireguardFacts; isUp: boolean } | undefined;
   /** The time of the backup to restore; absent: none. */
   backupAt?: string | undefined;
+  /** What hardens this machine, or repairs that. */
+  hardening?: Planned<HardeningChange> | undefined;
+  /** Whether the record of the cluster must become hardened, if this machine has its CA. */
+  hardensCluster?: boolean;
 }
 
 /** Plans the changes that make this machine a new, restored or repaired installation, and lists what prevents them. */
@@ -67,8 +73,11 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
   const startIfStopped = (program: UnitProgram): ClusterChange[] =>
     programs.includes(program) && !running.includes(program) ? [{ change: 'start_unit', program }] : [];
 
+  const { hardening = { changes: [], troubles: [] } } = request;
+
   const changes: InstallChange[] = [
     ...machine.changes,
+    ...hardening.changes.map((step) => ({ change: 'harden_machine', step }) as const),
     ...mesh.changes,
     ...cluster.changes,
     ...(controlPlanePrograms.length > 0 && (isNew || !files.hasUsers) ? [{ change: 'create_users' } as const] : []),
@@ -76,6 +85,7 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
       .filter((program) => !configured.includes(program))
       .map((program) => ({ change: 'write_settings', program }) as const),
     ...controlPlanePrograms.flatMap(startIfStopped),
+    ...(request.hardensCluster && (isNew || files.hasCa) ? [{ change: 'harden_cluster' } as const] : []),
     ...(mustJoin ? [{ change: 'join' } as const] : []),
     ...startIfStopped('photoncloud-agent'),
     ...((isNew || files.hasCa) && files.userWithoutAccess !== undefined
@@ -86,7 +96,7 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
       ? [{ change: 'create_recovery_key' } as const]
       : []),
   ];
-  return { troubles: [...machine.troubles, ...mesh.troubles, ...cluster.troubles], changes };
+  return { troubles: [...machine.troubles, ...hardening.troubles, ...mesh.troubles, ...cluster.troubles], changes };
 }
 
 function planMesh({ networks }: MachineFacts, { mesh }: InstallRequest, isNew: boolean): Planned<ClusterChange> {
@@ -160,6 +170,10 @@ export function describeChange(change: InstallChange, { backupAt, clusterId, ip,
       return `start the WireGuard interface, with ${change.place.address} in ${change.place.range}; other machines dial ${endpointAt(change.place.endpoint)}`;
     case 'create_recovery_key':
       return 'create the recovery key, for daily backups';
+    case 'harden_machine':
+      return describeHardening(change.step);
+    case 'harden_cluster':
+      return 'harden the cluster: new apps get a strict sandbox, and machines that join are hardened too';
     case 'create_users':
       return 'create users for the store and the controller';
     case 'write_settings':

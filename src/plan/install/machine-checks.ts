@@ -284,10 +284,7 @@ function planDocker({ configured, docker }: MachineFacts): Partial<Planned<Machi
   // A swarm does not allow it. `doctor` reports it if it is off.
   if (info?.liveRestore === true || info?.isInSwarm === true || 'live-restore' in parsed) return { changes: start };
   return {
-    changes: [
-      ...start,
-      { change: 'live_restore', settings: withLiveRestore(settings, Object.keys(parsed).length === 0) },
-    ],
+    changes: [...start, { change: 'live_restore', settings: withSetting(settings, 'live-restore', true) }],
   };
 }
 
@@ -308,14 +305,16 @@ function planPodman({
   return { changes: isListening ? [] : [{ change: 'start_podman' }] };
 }
 
-function parseSettings(text: string): Record<string, unknown> | undefined {
+/** Parses the text of daemon.json; undefined if it is invalid. */
+export function parseSettings(text: string): Record<string, unknown> | undefined {
   return parseJsonObject(text.trim() || '{}');
 }
 
-/** Turns on live-restore in Docker's settings by inserting a line, so that the owner's text stays as it is. */
-function withLiveRestore(text: string, isEmpty: boolean): string {
-  if (isEmpty) return '{\n  "live-restore": true\n}\n';
-  return text.replace(/\{(\s*)/, '{$1"live-restore": true,$1');
+/** Adds a setting to the text of daemon.json by inserting a line, so that the owner's text stays as it is. */
+export function withSetting(text: string, name: string, value: string | boolean): string {
+  const line = `"${name}": ${JSON.stringify(value)}`;
+  const isEmpty = Object.keys(parseSettings(text) ?? {}).length === 0;
+  return isEmpty ? `{\n  ${line}\n}\n` : text.replace(/\{(\s*)/, `{$1${line},$1`);
 }
 
 /** Plans the rules of ufw that this machine needs. For another firewall, it only gives advice. */

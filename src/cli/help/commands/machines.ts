@@ -12,6 +12,7 @@ export const machineTexts: CommandTexts = {
     text: 'Make this machine a cluster of one node under systemd, or repair its installation. Run it as root. To add further machines, use `node add`. With --restore, it asks for the access key id and the secret key of S3, and for the recovery key, or reads them from stdin, one on each line. If other machines still run, continue with `cluster reconnect`.',
     examples: {
       'Create a cluster': 'install',
+      'Create a hardened cluster, or harden this machine': 'install --hardened',
       'Only check the machine': 'install --dry-run',
       'Create a cluster that spans several sites': 'install --network wireguard',
       'Write a request, so that your own PKI signs the CA': 'install --ca-csr ca.csr',

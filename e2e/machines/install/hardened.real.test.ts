@@ -11,6 +11,7 @@ import { waitFor } from '#testing/scratch.ts';
 import { archivedOn } from '#e2e/machines/archives.ts';
 import { type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';
 import { appOf, psql, small, wait } from '#e2e/machines/databases.ts';
+import { setFloatingAddress } from '#e2e/machines/floating-address.ts';
 import {
   addBusyboxImage,
   addDatabaseImages,
@@ -343,6 +344,28 @@ test("a remapped machine's backup is restored on a plain one, and the reverse", 
   await ctl('backup run files');
   await ctl(`backup restore --yes files --to ${first.name}`);
   await assertFiles(first, rootIds.first);
+});
+
+test("within the limits of the agent's unit, processes, Caddy, keepalived and WireGuard work", async () => {
+  const agentStatus = 'cat /proc/$(systemctl show --value --property=MainPID photoncloud-agent)/status';
+  assert.match(await first.must(agentStatus), /NoNewPrivs:\t1\nSeccomp:\t2/);
+
+  const service = {
+    name: 'process',
+    protocol: 'http',
+    ports: { http: 8080 },
+    routes: [{ host: 'process.example' }],
+    health: { type: 'command', command: ['true'] },
+    run: { driver: 'process', command: ['sh', '-c', 'exec busybox httpd -f -p "$HOST:$PORT" -h /etc'] },
+  };
+  await cluster.admin.apply([service], wait);
+
+  const address = cluster.net.address(100);
+  await setFloatingAddress(cluster.admin, address);
+  await waitFor('the route', () => plain.must(`curl -fsS -m 3 -H 'Host: process.example' http://${address}/hostname`));
+
+  await ctl(`network enable ${wait}`);
+  await first.waitFor('a handshake', () => first.must("wg show photoncloud0 latest-handshakes | grep -v '\t0$'"));
 });
 
 test('an upgrade replaces the proxy and keeps the apps, and after a reboot they run again', async () => {

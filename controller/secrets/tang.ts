@@ -12,7 +12,7 @@ import { outsideRequestTo } from '#registry/client.ts';
 const clevisScript = embed(import.meta, './clevis.sh');
 const bounds = { timeoutMs: 5000, maxAnswerBytes: 64 * 1024 };
 
-/** Returns the key as a JWE. Throws `invalid_config` if tang is unreachable, or has no proxy that demands a login. */
+/** Returns the key as a JWE. Throws `invalid_argument` if tang is unreachable, or has no proxy that demands a login. */
 export async function bindToTang({ key }: MasterKey, url: string): Promise<string> {
   try {
     // The certificate of the server vouches for its keys, so `-y` needs no thumbprint.
@@ -20,7 +20,7 @@ export async function bindToTang({ key }: MasterKey, url: string): Promise<strin
     await requireLogin(url, jwe);
     return jwe;
   } catch (cause) {
-    throw new PhotonError('invalid_config', `could not encrypt the key for ${url}: ${asPhotonError(cause).message}`, {
+    throw new PhotonError('invalid_argument', `could not encrypt the key for ${url}: ${asPhotonError(cause).message}`, {
       next: 'Nothing was changed. Fix that, or remove unseal from OidcSettings to seal with shares only',
       cause,
     });

@@ -11,7 +11,7 @@ curl() {
     echo 'the key was encrypted for another address' >&2
     return 1
   fi
-  command curl --disable --show-error --max-time 5 --max-filesize 64k \
+  command curl --disable --show-error --max-time 10 --max-filesize 64k \
     --header @<(echo "${TANG_TOKEN:+Authorization: Bearer $TANG_TOKEN}") "$@"
 }
 export -f curl

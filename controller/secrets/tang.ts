@@ -10,7 +10,7 @@ import { hasTool, runProgram } from '#platform/system/exec.ts';
 import { outsideRequestTo } from '#registry/client.ts';
 
 const clevisScript = embed(import.meta, './clevis.sh');
-const bounds = { timeoutMs: 5000, maxAnswerBytes: 64 * 1024 };
+const bounds = { timeoutMs: 10_000, maxAnswerBytes: 64 * 1024 };
 
 /** Returns the key as a JWE. Throws `invalid_argument` if tang is unreachable, or has no proxy that demands a login. */
 export async function bindToTang({ key }: MasterKey, url: string): Promise<string> {

@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { type Browser, checkAccessible, savePictures, startBrowser } from '#testing/browser.ts';
+import { type Browser, checkAccessible, startBrowser } from '#testing/browser.ts';
 import type { Output } from '#testing/cluster.ts';
 import { act, fillIn } from '#testing/forms.ts';
 import { patienceMs } from '#testing/scratch.ts';
@@ -77,7 +77,6 @@ async function invite(name: string, role: string): Promise<Page> {
 async function pair(name: string, owner: string): Promise<string> {
   await follow(admin, 'Nodes');
   await fillIn(admin, 'Pair a device', { Name: name, Owner: owner });
-  await savePictures(admin, 'pair-device');
   await admin.getByRole('dialog').getByRole('button', { name: 'Pair a device' }).click();
   await admin.getByRole('img', { name: 'QR code for the WireGuard app' }).waitFor();
   const input = await admin.screenshot();
@@ -143,14 +142,12 @@ test('the QR code connects a laptop to the app, and its private key stays in the
   admin.on('request', (request) => requests.push(request.url() + request.postData()));
   const configuration = await pair('anna-laptop', 'anna');
   await checkAccessible(admin);
-  await savePictures(admin, 'paired-device');
 
   const [download] = await Promise.all([admin.waitForEvent('download'), button(admin, 'Download as a file').click()]);
   assert.equal(download.suggestedFilename(), 'photoncloud.conf');
   assert.equal(await readFile(await download.path(), 'utf8'), configuration);
   await button(admin, 'Close').click();
   await admin.getByRole('row', { name: 'anna-laptop' }).getByText('device of anna').waitFor();
-  await savePictures(admin, 'peers');
 
   await connect(configuration);
   assert.notEqual((await laptop.run(`timeout 3 bash -c '</dev/tcp/${inVpn}/22'`)).code, 0);
@@ -231,7 +228,6 @@ test('a user with a role for one stack pairs nothing, and deletes their own lost
   await ben.goto(`https://${server.ip}:8443/account`);
   await ben.getByRole('row', { name: 'ben-phone' }).waitFor();
   await checkAccessible(ben);
-  await savePictures(ben, 'own-devices');
   assert.equal(await button(ben, 'Pair a device').count(), 0);
 
   const enforced = ben.waitForResponse(/wait-enforced/);

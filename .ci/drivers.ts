@@ -29,6 +29,7 @@ const otherMeanings = [
   "chain('docker'",
   // A kind of host access, and the owner of a port.
   "access.join() === 'process'",
+  "['process', 'unit', 'wasi']",
   "program: 'process' |",
   "'host_container' : 'process'",
   // A tag of templates.

@@ -36,7 +36,7 @@ export const tour: Tour = async (ops, cluster) => {
   await put({ current: id, retired: [old] }, [old, id]);
   assert.match(await next(), /have deleted the previous key: c-1/);
   await put({ current: id, retired: [old] }, [id]);
-  assert.equal(await next(), JSON.stringify({ key_id: id }));
+  assert.equal(await next(), JSON.stringify({ key_id: id, unseals_by_login: false }));
   assert.deepEqual(await ops.unsealKey(context, { shares }), { shares_needed: 2, warnings: [] });
   await assert.rejects(ops.unsealKey(context, { shares: [share.replace('111', '121')] }), /mistyped/);
 };

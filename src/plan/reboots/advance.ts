@@ -31,10 +31,11 @@ export function advanceRollingReboot(context: PlanContext): void {
   const step = entry?.record.steps[entry.record.done];
   if (!entry || !step) return;
   const { key, record: run } = entry;
-  const deadlineMs = (timeoutStartMs(context, run.since) ?? 0) + 1000 * run.timeout_s;
-  const retryAt = awaitsAdmission(run) ? Math.min(deadlineMs, windowEndMs(run)) : deadlineMs;
+  const deadlineMs = awaitsAdmission(run)
+    ? windowEndMs(run)
+    : (timeoutStartMs(context, run.since) ?? 0) + 1000 * run.timeout_s;
   if (run.outcome === undefined)
-    context.blocked.push({ key, ...explainTurn(run), ...(retryAt > nowMs && { retryAt }) });
+    context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
   const nodeEntry = tables.nodes.get(step.node_id);
   if (context.actions.some((action) => action.key === nodeEntry?.key)) return;
   if (run.outcome !== undefined) {

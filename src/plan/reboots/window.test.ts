@@ -19,10 +19,10 @@ function change(cluster: ModelCluster, id: string, fields: Partial<Node>): void 
 }
 
 /** Returns the nodes `a` and `b` at midnight. A window opens at each further midnight. */
-function clusterOf(): ModelCluster {
+function clusterOf(durationS = windowS): ModelCluster {
   const cluster = new ModelCluster();
   for (const id of ['a', 'b']) cluster.addNode(id, { os_update: { updater: 'apt' } });
-  const window = { cron: '@daily', time_zone: 'UTC', duration_s: windowS, since: timestamp(cluster.nowMs) };
+  const window = { cron: '@daily', time_zone: 'UTC', duration_s: durationS, since: timestamp(cluster.nowMs) };
   cluster.put('cluster', { ...metaOf(cluster), maintenance_window: window });
   cluster.settle();
   return cluster;
@@ -95,6 +95,19 @@ test('neither a run nor a further machine begins during a critical problem', () 
   assert.equal(cluster.node('b')?.reboot, undefined);
   after(cluster, 5);
   assert.equal(cluster.node('b')?.reboot?.phase, 'checking');
+});
+
+test('the wait for the end of a critical problem does not count against the hour of the next machine', () => {
+  for (const waitS of [3500, 7200]) {
+    const cluster = clusterOf(4 * 3600);
+    after(cluster, dayS);
+    report(cluster, 'a', 'done');
+    after(cluster, waitS, { hasCriticalProblem: true });
+    after(cluster, 5);
+    report(cluster, 'b', 'available');
+    after(cluster, 600);
+    assert.deepEqual([runOf(cluster)?.outcome, cluster.node('b')?.reboot?.phase], [undefined, 'updating']);
+  }
 });
 
 test('a window that has ended starts nothing, and is a problem until the machines are updated', () => {

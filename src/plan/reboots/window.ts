@@ -92,7 +92,8 @@ export function planWindow(snapshot: ClusterSnapshot, facts: WindowFacts): Windo
   const run = tables.reboot?.record;
   if (run?.window && awaitsAdmission(run)) {
     if (facts.hasCriticalProblem || nowMs >= timeOf(run.window.ends_at)) return {};
-    return { run: { ...run, window: { ...run.window, admitted: run.done + 1 } } };
+    // The machine's timeout begins now.
+    return { run: { ...run, since: timestamp(nowMs), window: { ...run.window, admitted: run.done + 1 } } };
   }
 
   const { durationMs, firstMs, nextMs, settledMs } = openings;

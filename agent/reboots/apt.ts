@@ -96,6 +96,8 @@ interface OwnPackage {
   /** Arguments of apt-get that fix its version: another program may fetch newer lists before the installation. */
   pin: string[];
   skipped?: StepResult['skipped_release'];
+  /** The machine got its release without the package, as from `node add`. */
+  isMissing?: boolean;
 }
 
 /** Chooses the version of PhotonCloud for an unattended update. Throws if dpkg would switch to a skipped release. */
@@ -103,7 +105,7 @@ async function chooseOwnPackage(options: AptOptions): Promise<OwnPackage> {
   const { unattended } = options;
   if (!unattended) return { pin: [] };
   const installed = (await listPackages()).find(({ name }) => name === ownName);
-  if (!installed) return { pin: [] };
+  if (!installed) return { pin: [], isMissing: true };
 
   const simulation = await run('apt-get', [...upgrade, '--simulate'], options);
   const offered = /^Inst photoncloud \[\S+\] \((\S+)/m.exec(simulation)?.[1];
@@ -128,8 +130,9 @@ async function formatOf(version: string): Promise<number | undefined> {
 }
 
 /** Returns the result of a step after which nothing is left to do, with what it has skipped. */
-function finished(message: string, { skipped }: OwnPackage, skipsReboot: boolean): StepResult {
+function finished(message: string, { isMissing, skipped }: OwnPackage, skipsReboot: boolean): StepResult {
   const parts = [message];
+  if (isMissing) parts.push('skipped PhotonCloud: its package is not installed');
   if (skipped) parts.push(`skipped PhotonCloud ${skipped.version}`);
   if (skipsReboot) parts.push('skipped the reboot');
   return { state: 'installed', message: parts.join('; '), skipped_release: skipped, skipped_reboot: skipsReboot };

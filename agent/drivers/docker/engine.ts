@@ -125,6 +125,8 @@ interface EngineMachine extends EngineInfo, StorageInfo {
   CgroupDriver?: string;
   /** The negotiated version of the API; undefined for Podman. */
   api: string | undefined;
+  /** The host name that the agent's own machine had when it asked. */
+  askedOn: string;
   KernelVersion?: string;
   /** Since API 1.49. */
   FirewallBackend?: { Driver?: string };
@@ -614,13 +616,16 @@ export class DockerEngine implements ContainerEngine {
 
   /**
    * Returns the facts of the engine's machine, which may be another one. Asks once for each connection of the event
-   * stream, and again after a slow ping.
+   * stream, and again after a slow ping or a change of the host name, by which the agent knows a local engine.
    */
   async #machineFacts(): Promise<EngineMachine> {
     try {
       const { isPodman, socketPath, timeoutMs: timeout = questionTimeoutMs } = this.#options;
+      const askedOn = hostname();
+      if (this.#machine?.askedOn !== askedOn) this.#machine = undefined;
       this.#machine ??= {
         ...((await this.#queryClient.info()) as EngineMachine),
+        askedOn,
         api: isPodman ? undefined : await apiVersionOf({ socketPath, timeout }),
       };
       this.#starts.cpus = this.#machine.NCPU;

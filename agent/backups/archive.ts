@@ -140,9 +140,7 @@ async function save(
   shown: Shown,
   more: { tags?: string[]; parent?: string | undefined } = {},
 ) {
-  const { id } = await session.showing([shown], 'repository', (options) =>
-    session.restic.backup([shown.path], { ...options, ...more }),
-  );
+  const { id } = await session.save([shown], more);
   return { id, at: timestamp(clock.now()), content: 'files' } as const;
 }
 
@@ -260,9 +258,7 @@ async function replay(at: Attempt, data: string): Promise<{ dump: string; bytes:
   );
   await whileSpaceLasts({ clock, directories, what: 'the replay' }, async (signal) => {
     for (const { id, shown } of parts)
-      await session.showing([shown], 'directories', (options) =>
-        restic.restore(id, [shown.path], '/', { ...options, signal }),
-      );
+      await session.showing([shown], id, (options) => restic.restore(id, [shown.path], '/', { ...options, signal }));
     await session.runOnce(`the replay to ${time}`, replaying, { signal: AbortSignal.any([run.signal, signal]) });
   });
   return { dump, bytes };

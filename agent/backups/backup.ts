@@ -559,11 +559,7 @@ async function shownVolumes(at: Attempt, snapshots: readonly Snapshot[]): Promis
 
 /** Saves these directories as one snapshot, and returns its size in bytes. */
 async function writeSnapshot({ session }: Attempt, shown: readonly Shown[], settings: BackupOptions): Promise<number> {
-  const paths = shown.map(({ path }) => path);
-  const saved = await session.showing(shown, 'repository', (options) =>
-    session.restic.backup(paths, { ...options, ...settings }),
-  );
-  return saved.bytes;
+  return (await session.save(shown, settings)).bytes;
 }
 
 /** Returns all snapshots, the newest one of this order (`own`), and the progress to report. Throws if it has none. */

@@ -52,7 +52,7 @@ export async function replaceDatabase(context: BackupContext, run: OrderRun): Pr
   await whileSpaceLasts({ clock, directories: [directory], what }, async (diskFull) => {
     const signal = AbortSignal.any([run.signal, diskFull]);
     const paths = part.files.map((name) => `${dumpPath}/${name}`);
-    await session.showing([{ path: dumpPath, open: (use) => scratch.with(dump, use) }], 'directories', (options) =>
+    await session.showing([{ path: dumpPath, open: (use) => scratch.with(dump, use) }], snapshot.id, (options) =>
       restic.restore(snapshot.id, paths, '/', { ...options, signal }),
     );
     for (const [name, text] of Object.entries(part.texts))

@@ -5,9 +5,11 @@ import fs from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { dirname } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import type { ReadIdRemap } from '#agent/core/engines.ts';
 import type { Progress } from '#agent/volumes/orders/handler.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
+import type { IdRemap } from '#plan/volumes/id-remap.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 import { backupHandlers } from './index.ts';
 import { mergeFiles, type Trees } from './merge-files.ts';
@@ -15,8 +17,9 @@ import { runOnPaths, type Shown } from './sandbox.ts';
 import { appDirectory } from './testing/app-directory.ts';
 
 /** An app with the directory `data`. `outside` is beside it, and must stay as it is. */
-function appOn(t: TestContext) {
+function appOn(t: TestContext, readIdRemap?: ReadIdRemap) {
   const { context, newOrder, root, sh } = appDirectory(t);
+  if (readIdRemap) context.readIdRemap = readIdRemap;
   sh('mkdir ../outside; echo secret >../outside/file');
 
   const handlers = backupHandlers(context, context, context.copies);
@@ -84,6 +87,31 @@ for (const release of ["the system's", 'the latest'])
     assert.deepEqual(app.files(), ['new=newer', `up/${name}=two`]);
     assert.equal(app.sh("stat -c '%a %u:%g' up up/*; stat -c %h up/*"), '750 33:34\n640 33:34\n1\n');
     assert.equal(app.sh('ls -A .. | grep -c -e scratch -e outdated || true'), '0\n');
+  });
+
+for (const release of ["the system's", 'the latest'])
+  test(`with ${release} restic and userns-remap, a file gets the right owner from a backup with any kind of ids`, async (t) => {
+    if (release === 'the latest') preferPrograms(t, dirname(condaProgram('restic')));
+    const remap = { uid: 100_000, gid: 100_000 };
+    let current: IdRemap | undefined;
+    const app = appOn(t, async () => current);
+
+    const cases = [
+      { backup: 'of a machine without userns-remap', savedWith: undefined, saved: 70, restored: 100_070 },
+      { backup: 'that 2.0.0 has made here', savedWith: undefined, saved: 100_070, restored: 100_070 },
+      { backup: 'of a file of a container', savedWith: remap, saved: 100_070, restored: 100_070 },
+      { backup: 'of a file of the machine', savedWith: remap, saved: 1000, restored: 1000 },
+    ];
+    for (const { backup, restored, saved, savedWith } of cases) {
+      current = savedWith;
+      app.sh(`echo saved >file; chown ${saved}:${saved} . file`);
+      await app.backUp();
+
+      current = remap;
+      app.sh('rm file');
+      await app.restore('/file');
+      assert.equal(app.sh('stat -c %u:%g file'), `${restored}:${restored}\n`, `the backup ${backup}`);
+    }
   });
 
 test('if no backup is early enough, the advice has no --to, which --path excludes', async (t) => {

@@ -96,7 +96,7 @@ async function download(at: Attempt): Promise<Snapshot> {
     if (!snapshot.isUnreadable && !snapshot.paths.includes(shown.path)) continue;
     const space = { clock, directories: [restored.held], what: `the restore of the backup ${snapshot.id}` };
     await whileSpaceLasts(space, (signal) =>
-      session.showing([shown], 'directories', (options) =>
+      session.showing([shown], snapshot.id, (options) =>
         session.restic.restore(snapshot.id, included, '/', { ...options, signal }),
       ),
     ).catch((thrown: unknown) => {

@@ -488,7 +488,7 @@ function restoreFiles(
   // The free space that was checked may be on another of these disks, and other orders may use it too.
   const what = `the restore of the backup ${snapshot.id}`;
   return whileSpaceLasts({ clock: context.clock, directories, what }, async (signal) => {
-    await session.showing(shown, 'directories', (options) =>
+    await session.showing(shown, snapshot.id, (options) =>
       session.restic.restore(snapshot.id, paths, '/', { ...options, excluded, signal }),
     );
     return restoreSqlite(shown, AbortSignal.any([run.signal, signal]));

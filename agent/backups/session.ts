@@ -9,6 +9,7 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
 import { noteTarget } from '#agent/volumes/low-disks.ts';
+import { openUserNamespace } from '#agent/volumes/user-namespace.ts';
 import { refused } from '#agent/core/policy.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { ordersDirectory } from '#agent/secrets/memory-directory.ts';
@@ -26,6 +27,7 @@ import { accessBeyond, hostAccessOf } from '#plan/grants/host-access.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
 import type { OrderApp } from '#plan/backups/dumps.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
+import { type IdRemap, isRemappedUser } from '#plan/volumes/id-remap.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import { appSpecOf, type Described } from '#plan/backups/one-shots.ts';
 import { Redactor } from '#plan/secrets/redactor.ts';
@@ -35,7 +37,13 @@ import type { MemoryFiles, UnitSpec, VolumeDirectories } from '#platform/ports.t
 import { succeeds } from '#platform/promises.ts';
 import { type OpenVolume, confined, type Shown, withOpen } from './sandbox.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { type FileOptions, Restic, type ResticKeys, type Snapshot } from '#platform/system/restic.ts';
+import {
+  type BackupOptions,
+  type FileOptions,
+  Restic,
+  type ResticKeys,
+  type Snapshot,
+} from '#platform/system/restic.ts';
 import type { PauseParts, Pauses } from './pause.ts';
 import type { Scratch } from './scratch.ts';
 
@@ -82,6 +90,8 @@ export const tags = {
   sqliteApart: 'sqlite-apart',
   /** The file at this path of the snapshot is a database of SQLite, or was one in an earlier backup. */
   sqliteFile: (path: string): string => sqliteFilePrefix + sha256Hex(path).slice(0, 16),
+  /** It is from a Docker with userns-remap, and has the owners that containers see. */
+  containerIds: 'container-ids',
   /** Its dump is from a command of the user. */
   ownDump: 'own-dump',
   /** It is complete only after the load of its dump. */
@@ -192,20 +202,47 @@ export class Session {
     await this.restic.open(purpose);
   }
 
+  /** Saves these directories as one snapshot. */
+  async save(shown: readonly Shown[], settings: BackupOptions): Promise<{ id: string; bytes: number }> {
+    const remap = await this.#readIdRemap();
+    const paths = shown.map(({ path }) => path);
+    const snapshotTags = [...(settings.tags ?? []), ...(remap ? [tags.containerIds] : [])];
+    return this.#inSandbox(shown, { isReadOnly: true, remap }, (options) =>
+      this.restic.backup(paths, { ...options, ...settings, tags: snapshotTags }),
+    );
+  }
+
+  /** Calls `use` with the options that let restic restore the snapshot `id` into these directories. */
+  async showing<T>(shown: readonly Shown[], id: string, use: (options: FileOptions) => Promise<T>): Promise<T> {
+    const remap = await this.#readIdRemap();
+    const isTranslated = remap !== undefined && !(await this.#hasMachineIds(id, remap));
+    return this.#inSandbox(shown, { isReadOnly: false, remap: isTranslated ? remap : undefined }, use);
+  }
+
+  async #readIdRemap(): Promise<IdRemap | undefined> {
+    return abilitiesOf(this.app.run).isContainer ? this.#context.readIdRemap?.() : undefined;
+  }
+
+  /** Checks whether a snapshot has the ids of containers as this machine sees them, as release 2.0.0 has saved them. */
+  async #hasMachineIds(id: string, remap: IdRemap): Promise<boolean> {
+    const snapshot = (await this.restic.snapshots()).find((candidate) => candidate.id === id);
+    if (!snapshot || snapshot.tags.includes(tags.containerIds)) return false;
+
+    const owners = await this.restic.ownersAtTop(snapshot);
+    return owners.some((uid) => isRemappedUser(remap, uid));
+  }
+
   /**
    * Calls `use` with the options that run restic in a sandbox with only these directories, its repository and its
-   * cache. `writes` says whether the directories or the repository are writable.
+   * cache. If the directories are read-only, the repository is writable. With `remap`, restic sees the ids of containers.
    */
-  async showing<T>(
+  async #inSandbox<T>(
     shown: readonly Shown[],
-    writes: 'directories' | 'repository',
+    { isReadOnly, remap }: { isReadOnly: boolean; remap: IdRemap | undefined },
     use: (options: FileOptions) => Promise<T>,
   ): Promise<T> {
     const program = await this.restic.program();
-    const isReadOnly = writes === 'repository';
-    const userNamespace = abilitiesOf(this.app.run).isContainer
-      ? await this.#context.copies.userNamespace()
-      : undefined;
+    const userNamespace = remap && (await openUserNamespace(remap));
     const cache =
       this.#cache === undefined ? [] : [{ path: this.#cache, real: this.#cache, held: this.#cache, isReadOnly: false }];
     const withAll = (target: OpenVolume[]): Promise<T> =>

@@ -67,17 +67,15 @@ export class Copies {
     return await use({ real, held: `/proc/${process.pid}/fd/${handle.fd}` });
   }
 
-  /** Returns the user namespace that shows files with the owners that containers see; undefined if the agent's does. */
-  async userNamespace(): Promise<string | undefined> {
-    const remap = await this.#options.readIdRemap?.();
-    return remap && openUserNamespace(remap);
-  }
-
-  /** The same for one copy. The directory of an app that is no container has the owners of the machine. */
+  /**
+   * Returns the user namespace that shows a copy with the owners that containers see; undefined if the agent's does. The
+   * directory of an app that is no container has the owners of the machine.
+   */
   async userNamespaceOf({ service, source }: OrderVolume): Promise<string | undefined> {
     const granted = source.startsWith('/') ? (this.#options.grantOf(service)?.access ?? []) : [];
     const isOfProcess = granted.some((access) => ['process', 'unit', 'wasi'].includes(parseAccess(access).kind));
-    return isOfProcess ? undefined : this.userNamespace();
+    const remap = isOfProcess ? undefined : await this.#options.readIdRemap?.();
+    return remap && openUserNamespace(remap);
   }
 
   /** Checks whether a copy exists and has any entry. */

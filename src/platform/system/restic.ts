@@ -9,6 +9,8 @@ import { Readable } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import { killedFirst } from '#model/apps/oom-score.ts';
 import { freeTargetAdvice } from '#model/backups/words.ts';
+import { parseJsonObject } from '#model/core/json.ts';
+import { isWithin } from '#model/core/path.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
 import { parseJson } from '#model/core/json.ts';
@@ -322,6 +324,22 @@ export class Restic {
     if (ended.code === crashCode) await this.check();
     if (ended.code !== 0 || ended.lines.some(isSkipped)) throw this.#explain('read', ended);
     return (JSON.parse(String(ended.output)) as { total_size: number }).total_size;
+  }
+
+  /** Returns the uids of the saved directories of a snapshot and of their own entries, as far as restic can read them. */
+  async ownersAtTop({ id, paths }: Snapshot): Promise<number[]> {
+    const owners = new Set<number>();
+    const onOutput = (line: string): void => {
+      const { path, uid } = parseJsonObject(line) ?? {};
+      // restic may list their parents too, which are not of the app.
+      const isSaved = typeof path === 'string' && paths.some((saved) => isWithin(path, saved));
+      if (isSaved && typeof uid === 'number') owners.add(uid);
+    };
+    const options = { hasOutput: true, onOutput, maxOutputBytes: Infinity };
+    const ended = await this.#run(['ls', '--json', '--no-lock', '--', id, ...paths], options);
+    // A restore may skip what is damaged.
+    if (ended.code !== 0 && ended.code !== crashCode && !ended.isDamaged) throw this.#explain('read', ended);
+    return [...owners];
   }
 
   /** Reads one file of a snapshot, of at most 256 MiB. */

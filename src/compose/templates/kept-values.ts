@@ -30,9 +30,10 @@ function settingsOf(files: Files): Map<string, string[]> {
 
 /**
  * Returns the names that the values of the `updated` files must have instead, so that each setting keeps its value of the
- * `installed` files. A new value whose name another setting keeps gets a name that is not `known`.
+ * `installed` files. A new value whose name another setting keeps gets one that neither of them has. It is the
+ * same at each attempt, so that the user can give that value.
  */
-export function keptNames(installed: Files, updated: Files, known: Files): Map<string, string> {
+export function keptNames(installed: Files, updated: Files): Map<string, string> {
   const before = settingsOf(installed);
   const kept = new Map<string, string>();
   for (const [key, names] of settingsOf(updated))
@@ -43,7 +44,7 @@ export function keptNames(installed: Files, updated: Files, known: Files): Map<s
 
   const keptByOthers = new Set(kept.values());
   const updatedNames = allNamesIn(updated);
-  const taken = new Set([...keptByOthers, ...updatedNames, ...Object.keys(known)]);
+  const taken = new Set([...allNamesIn(installed), ...updatedNames]);
   for (const name of updatedNames) {
     if (kept.has(name) || !keptByOthers.has(name)) continue;
     let unused = `${name}_new`;

@@ -304,6 +304,16 @@ test('an update whose new value may replace a password is refused, until the use
   }
 });
 
+test('the name in a refusal stays the same once the user gives its value', () => {
+  const toml = (...settings: string[]): string =>
+    `[[config.mounts]]\nfilePath = "app.conf"\ncontent = '''\n${settings.map((name) => `${name} = \${password}\n`).join('')}'''\n`;
+  const installed = render(toml('store', 'mail'));
+  const update = (given = {}) =>
+    render(toml('smtp', 'store'), web, { known: { ...installed.variables, ...given }, previous: installed });
+  assert.throws(update, { next: /the line generated_app_conf_new=VALUE/ });
+  assert.match(JSON.stringify(update({ generated_app_conf_new: 'previous' }).bundle.files), /smtp = previous/);
+});
+
 test('a generated password in a command is named, whatever its variable is called', () => {
   const toml = '[config.env]\nURI = "db://a:${password}@db"\nMAIL = "${email}"\nOTHER = "${password}"';
   assert.deepEqual(render(toml, `${web}    command: serve $URI $MAIL\n`).readable, ['generated_URI']);

@@ -85,7 +85,7 @@ export function renderTemplate(input: RenderInput): Rendered {
   const previous = input.previous?.isDeleted ? undefined : input.previous;
   const installed = input.previous?.bundle.template_files ?? {};
   const byDefault = expandTemplate(input, new Map());
-  const kept = keptNames(installed, byDefault.templateFiles, known);
+  const kept = keptNames(installed, byDefault.templateFiles);
   const expanded = kept.size > 0 ? expandTemplate(input, kept) : byDefault;
   const { chosenHosts, diverging, expander, fixed, routed, routes, taken, template, templateFiles } = expanded;
   const generated = Object.keys(expander.values).filter((name) => !Object.hasOwn({ ...taken, ...known }, name));

@@ -37,8 +37,10 @@ export function withOwnRepository(
 export function laterSnapshotsOf({
   later_snapshots: later,
   previous_repository: repository,
+  snapshots: recorded,
 }: Backup): Backup['snapshots'] {
-  if (!later || repository === undefined) return [];
+  // They are deleted with the recorded ones.
+  if (!later || repository === undefined || recorded.length === 0) return [];
   const { found_at, snapshots, target } = later;
   return snapshots.map((snapshot) => ({ ...snapshot, target, repository, found_at }));
 }

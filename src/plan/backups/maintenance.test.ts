@@ -9,7 +9,7 @@ import { dueMsOf, unchecked, withWork } from './damage.ts';
 import { expiriesOf, withDeletion } from './expired.ts';
 import { agesOf, backupFindings } from './findings.ts';
 import { askProblems } from '#plan/explain/testing/ask.ts';
-import { laterSnapshotsOf } from './inherited.ts';
+import { laterSnapshotsOf, withoutPlace } from './inherited.ts';
 import { foldersAfterRestore } from './repository.ts';
 
 const remote: BackupStorage = { type: 's3', location: 'https://s3.example/b' };
@@ -267,10 +267,17 @@ test('a restored cluster lists the later backups at once, and takes none of them
   cluster.report({ damaged: [], snapshots: [later, { ...later, id: first, at: recorded.at }] });
   assert.partialDeepStrictEqual(laterSnapshotsOf(cluster.record), [{ ...later, target: 'far', repository: original }]);
   assert.deepEqual([laterSnapshotsOf(cluster.record).length, cluster.record.snapshots], [1, [recorded]]);
+  assert.deepEqual(laterSnapshotsOf(withoutPlace(cluster.record, { target: 'far', repository: original })), []);
 
   cluster.wait(dayS);
   cluster.save('00000001');
   assert.deepEqual(laterSnapshotsOf(cluster.record), []);
+});
+
+test('a listing that finds no backup at all does not show that there are no later ones', () => {
+  const cluster = new Cluster(directory);
+  cluster.restoreCluster('aaaaaaaa');
+  assert.deepEqual([cluster.record.maintenance ?? [], cluster.record.later_snapshots], [[], undefined]);
 });
 
 test('a restored cluster does not finish a backup that the original had started', () => {

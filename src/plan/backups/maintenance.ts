@@ -272,6 +272,9 @@ function archiveWithout(record: Archive, deleted: readonly string[]): Archive {
 
 /** Notes the listed snapshots that are later than the recorded ones. Among those, a forged one would pass for the newest. */
 function withLater(record: Backup, { target }: Work, listed: readonly SavedSnapshot[], nowMs: number): Backup {
+  // The repository had backups, so this node does not see it: its directory may be another one, or not mounted yet.
+  if (listed.length === 0) return record;
+
   const timeOf = ({ at }: { at: string }): number => parseTimestamp(at) ?? 0;
   const recordedMs = Math.max(0, ...record.snapshots.map(timeOf));
   const snapshots = listed

@@ -35,6 +35,12 @@ export function firstCreatorOf(token: Credential): string | undefined {
   return token.first_creator ?? token.created_by;
 }
 
+/** Returns the name of a user's certificate. `anna.b` has none if there is a user `anna-b`, whose name it would have. */
+function certificateOf(name: string, users: readonly User[]): string | undefined {
+  const certificate = certificateNameOf(name);
+  return certificate !== name && users.some((user) => user.name === certificate) ? undefined : certificate;
+}
+
 /**
  * Returns the pipeline tokens, invited users and certificate that stem from a revoked token, or from a user who has
  * lost a login or a role. For a user, only those count that the remaining roles could not create.
@@ -44,7 +50,7 @@ export function remainsOf(
   { certificates, clusterId, ended, users, valid }: AccessRecords,
 ): Remains {
   const name = 'user' in withdrawn ? withdrawn.user : undefined;
-  const certificate = name && certificateNameOf(name);
+  const certificate = name && certificateOf(name, users);
   const storeUserName = certificate && storeUser(clusterId, { kind: 'operator', name: certificate });
   const stemsFromWithdrawn = (
     creator: string | undefined,
@@ -53,7 +59,8 @@ export function remainsOf(
   ): boolean =>
     'token' in withdrawn
       ? tokens?.includes(withdrawn.token) === true
-      : (creator === name || creator === storeUserName) &&
+      : creator !== undefined &&
+        (creator === name || creator === storeUserName) &&
         !includesRoles(withdrawn.kept, [{ role: 'operator' }, ...roles]);
   const isAffectedToken = (credential: Credential): boolean =>
     credential.type === 'token' &&

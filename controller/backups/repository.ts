@@ -93,9 +93,6 @@ export class Repository {
   async hasSnapshot(id: string): Promise<boolean> {
     const response = await listFolder(this.#appendOnly, 'snapshots');
     const listing = String(await contentOf(response, Infinity));
-    if (response.status === 404) return false;
-    if (response.status !== 200)
-      throw new PhotonError('process_failed', `the controller's rclone responded with ${response.status} to a listing`);
     return (JSON.parse(listing) as { name: string }[]).some(({ name }) => name.startsWith(id));
   }
 

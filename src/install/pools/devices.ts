@@ -131,5 +131,7 @@ export async function unlockByPassphrase(disk: PoolDisk, passphrase: string): Pr
 }
 
 function cryptsetup(passphrase: string, ...args: string[]): Promise<string> {
-  return runProgram('cryptsetup', ['--batch-mode', '--key-file=-', ...args], { input: passphrase });
+  // Otherwise cryptsetup asks the TPM first, and any passphrase would pass for the right one.
+  const options = ['--disable-external-tokens', '--batch-mode', '--key-file=-'];
+  return runProgram('cryptsetup', [...options, ...args], { input: passphrase });
 }

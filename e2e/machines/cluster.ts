@@ -107,8 +107,10 @@ const agentFile = '/etc/photoncloud/node-agent.toml';
 
 /** Starts the agent of a machine that has joined with `--no-start`. */
 export async function startAgent(machine: Machine): Promise<void> {
+  // Release 2.0.0 has no rescue page.
   await machine.must(`cd /etc/systemd/system; units=/opt/photoncloud/current/units
-    cp $units/photoncloud-{agent,rescue}.service .; install -D -m 644 $units/docker-scope.conf docker-.scope.d/photoncloud.conf
+    cp $units/photoncloud-agent.service .; install -D -m 644 $units/docker-scope.conf docker-.scope.d/photoncloud.conf
+    [ ! -e $units/photoncloud-rescue.service ] || cp $units/photoncloud-rescue.service .
     systemctl enable --now photoncloud-agent`);
 }
 

@@ -33,6 +33,7 @@ async function parse(line: string): Promise<Command> {
 const samples: Record<string, string> = {
   cpu: '1',
   delay: '30s',
+  duration: '2h',
   environment: 'prod',
   format: 'slack',
   ip: '10.0.0.1',

@@ -113,4 +113,16 @@ describe('devices', () => {
     await isGone();
     assert.ok((await stored('olga-phone')) && (await stored('printer')));
   });
+
+  test('a typo in the record of a user deletes no device', async () => {
+    for (const name of ['emil', 'fred']) await addUser(name, { role: 'viewer' });
+    await pair('emil-phone', 'emil');
+    await pair('fred-phone', 'fred');
+
+    await api.put(keyOf('demo', 'user', 'emil'), { ...(await getRecord(api, 'user', 'emil')), roles: 'viewer' });
+    await must('disableUser', { name: 'fred' });
+
+    assert.equal(await stored('fred-phone'), undefined);
+    assert.ok(await stored('emil-phone'));
+  });
 });

@@ -2,12 +2,11 @@
 // of that only by the deletion.
 import { PhotonError } from '#model/core/errors.ts';
 import { prefixOf } from '#model/core/keys.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
 import { peersIn } from '#plan/network/wireguard/addresses.ts';
 import { hasEndedOwner } from '#plan/network/wireguard/device-owners.ts';
 import type { ClusterStore } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
-import { getRecords } from '#store/read.ts';
 
 type Options = ClusterStore & { audit: AuditChain };
 
@@ -40,6 +39,10 @@ async function findEndedDevices(options: Options) {
   const owned = peersIn(kvs.map((kv) => parseEntry(clusterId, kv))).valid.filter(({ record }) => record.owner);
   if (owned.length === 0) return [];
 
-  const users = await getRecords(options, 'user');
-  return owned.filter(({ record }) => hasEndedOwner(record, users));
+  const prefix = prefixOf(clusterId, 'user');
+  const stored = (await store.list(prefix)).kvs;
+  const users = parseRecords(clusterId, 'user', stored);
+  const names = stored.map(({ key }) => key.slice(prefix.length));
+  const unknownUsers = names.filter((name) => !users.some((user) => user.name === name));
+  return owned.filter(({ record }) => hasEndedOwner(record, users, unknownUsers));
 }

@@ -8,11 +8,11 @@ export function ownedBy({ login_id: loginId, name }: User): Pick<Peer, 'owner'> 
 }
 
 /**
- * Checks whether a peer is a device whose owner is disabled, deleted or invited again. `users`: the valid records. A
- * user with an invalid record has no login either.
+ * Checks whether a peer is a device whose owner is disabled, deleted or invited again. `users`: the valid records.
+ * `unknownUsers`: the names of the invalid ones, whose devices stay.
  */
-export function hasEndedOwner({ owner, type }: Peer, users: readonly User[]): boolean {
-  if (type !== 'device' || !owner) return false;
+export function hasEndedOwner({ owner, type }: Peer, users: readonly User[], unknownUsers: readonly string[]): boolean {
+  if (type !== 'device' || !owner || unknownUsers.includes(owner.user)) return false;
   const user = users.find(({ name }) => name === owner.user);
   return !user || user.disabled === true || user.login_id !== owner.login_id;
 }

@@ -133,6 +133,11 @@ test('mergerfs follows no symlink on a disk', async () => {
   assert.notEqual((await machine.run(`cat ${union}/trap/passwd`)).code, 0);
 });
 
+test('mergerfs passes no ioctl on to a disk', async () => {
+  assert.equal((await machine.run(`lsattr -d ${await mountPointOf(first)}/files`)).code, 0);
+  assert.match((await machine.run(`lsattr ${union}/photoncloud/prod/files/_data/1`)).stderr, /While reading flags/);
+});
+
 test('a database gets no place on the union, as a volume or as a bind mount', async () => {
   const target = '/var/lib/postgresql/data';
   const databases = [

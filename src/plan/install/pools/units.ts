@@ -118,6 +118,9 @@ export function unionUnits(pool: MachinePool): PoolUnit[] {
       // mergerfs takes the user id of its caller, who may not pass the directories above a volume. With this, it keeps
       // its capabilities, and the kernel alone checks the caller's permissions.
       SecureBits: 'no-setuid-fixup',
+      // mergerfs would pass an app's ioctl on with those capabilities, and some shut a disk's file system down.
+      SystemCallFilter: '~ioctl',
+      SystemCallErrorNumber: 'ENOTTY',
     },
   };
   // Without the test, systemd would wait for a missing disk, and never count the boot as finished.

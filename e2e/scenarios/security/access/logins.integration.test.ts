@@ -89,10 +89,12 @@ test("an admin's session ends if its certificate gets the role operator, and an 
   }
 });
 
-test('disabling and deleting a user revoke its tokens and its certificate on request, through the API and directly', async () => {
+test('disabling and deleting a user revoke its tokens and its certificate on request, through the API and directly', async (t) => {
   const as = (name: string): string[] => ['--config', join(cluster.dir, name, 'config.toml')];
   await credentials('--name', 'root', '--role', 'admin', '--out', join(cluster.dir, 'root'));
-  const throughApi = await logIn(cluster, 'admin');
+  const throughApi = await logIn(cluster, 'admin', ...as('root'));
+  // The commands of later tests would use a context of this name.
+  t.after(() => must(['user', 'context', 'delete', 'admin']));
 
   for (const [name, admin, verb] of [
     ['ines', throughApi, 'disable'],

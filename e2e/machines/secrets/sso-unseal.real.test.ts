@@ -49,7 +49,7 @@ const masterKeys = async (): Promise<MasterKeys> =>
 const showSecret = (): Promise<Output> => cluster.admin.ctl(['secret', 'show', 'token']);
 
 async function assertSealed(): Promise<void> {
-  await waitFor('the refusal', async () => assert.match((await showSecret()).stderr, /the cluster is sealed/));
+  await waitFor('the refusal', async () => (await showSecret()).stderr.includes('the cluster is sealed'));
 }
 
 async function assertUnsealed(): Promise<void> {

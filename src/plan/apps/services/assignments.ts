@@ -143,7 +143,8 @@ export function managedAssignment(use: NodeUse, from: InstanceSpec, instance: Se
   const { service, spec } = from;
   const run = runOfNew(from);
   const protocol = calledProtocolOf(spec);
-  const containerPort = abilitiesOf(run).hasOwnNetwork ? spec.ports[spec.protocol] : undefined;
+  const hasOwnAddress = abilitiesOf(run).hasOwnNetwork || run.guest_address !== undefined;
+  const containerPort = hasOwnAddress ? spec.ports[spec.protocol] : undefined;
   return {
     instance_id: instance.instance_id,
     service: service.name,

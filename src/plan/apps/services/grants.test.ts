@@ -440,3 +440,11 @@ describe('an instance that is registered at a loopback address', () => {
         assert.ok(ip !== '127.0.0.1' || state !== 'ready', `${ip} is ${state}`);
       });
 });
+
+it('a guest with an address of its own is called at the port of its service', () => {
+  const guest = serviceOf('guest', {
+    run: { driver: 'process', unit: 'lxc@guest.service', guest_address: '10.0.3.2' },
+  });
+  const [assignment] = clusterWith(guest, grantOf(guest)).assignments('guest');
+  assert.equal(assignment?.app?.container_port, 8080);
+});

@@ -105,7 +105,7 @@ const switchDescriptions: Record<PolicySwitch, string> = {
   volumes:
     'Whether users may delete [volumes](docs/guides/volumes.md), search for existing data, [take over containers](docs/guides/take-over.md) of Docker Compose, and send directories.',
   reboot:
-    'Whether operators may [reboot the machine](docs/guides/drain.md) through the agent. On a host of Proxmox VE, the default is false.',
+    'Whether operators may [reboot the machine](docs/guides/drain.md) through the agent. Default: true, except on a host of Proxmox VE.',
   git: 'Whether the node [fetches repositories and builds their images](docs/guides/builds.md#set-up-builder-nodes), if it has the role `builder`.',
 };
 
@@ -160,6 +160,8 @@ const policy = section({
     'Whether the agent may keep [secrets](docs/guides/secrets.md) on its disk, encrypted, for a boot without controllers.',
   ),
   ...Object.fromEntries(policySwitches.map((name) => [name, described(flag, switchDescriptions[name])])),
+  // Its default depends on the machine.
+  reboot: described({ type: 'boolean' }, switchDescriptions.reboot),
 });
 
 const hours = { type: 'integer', minimum: 0, maximum: 87_600 } as const;

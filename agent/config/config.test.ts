@@ -1,6 +1,6 @@
 // Tests the agent's own section of its configuration file: the controllers that sign its certificates.
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -26,7 +26,7 @@ endpoints = ["http://127.0.0.1:2379"]
 node_id = "node-1"
 ${controller}`,
   );
-  return readAgentConfig(file);
+  return readAgentConfig(file, directory);
 }
 
 const section = (api: string): string => `[controller]\napi = ${api}\n`;
@@ -82,4 +82,13 @@ test('a node with Podman allows no deployer unless its policy does, and a node w
   assert.equal(await deployersOf(''), undefined);
   assert.deepEqual(await deployersOf('[docker]\nengine = "podman"'), []);
   assert.deepEqual(await deployersOf('[docker]\nengine = "podman"\n[policy]\ndeployers = ["shop"]'), ['shop']);
+});
+
+test('the cluster may reboot a machine by default, but a host of Proxmox VE only if its policy says so', async () => {
+  const mayReboot = async (tables: string) => (await read(`${section('"https://one:7443"')}${tables}`)).policy.reboot;
+  assert.equal(await mayReboot(''), true);
+  await mkdir(join(directory, 'etc/pve'), { recursive: true });
+  assert.equal(await mayReboot(''), false);
+  assert.equal(await mayReboot('[policy]\nlogs = false'), false);
+  assert.equal(await mayReboot('[policy]\nreboot = true'), true);
 });

@@ -63,9 +63,9 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
   log: LogSection;
 }
 
-/** Reads and checks the file. Throws `invalid_config`. */
-export async function readAgentConfig(file: string): Promise<AgentConfig> {
-  return checked(await readConfig(file, validate), file);
+/** Reads and checks the file. `root`: of the machine's file system. Throws `invalid_config`. */
+export async function readAgentConfig(file: string, root?: string): Promise<AgentConfig> {
+  return checked(await readConfig(file, validate), file, root);
 }
 
 /** Parses and checks a configuration as `readAgentConfig` does, from a text that will be written to `file`. */
@@ -77,7 +77,7 @@ export function parseAgentConfig(text: string, file: string): AgentConfig {
  * Checks the settings that depend on each other, and returns the configuration with its file's path. With Podman,
  * `policy.deployers` defaults to none, and on Proxmox VE, `policy.reboot` to false. Throws `invalid_config`.
  */
-function checked(value: unknown, file: string): AgentConfig {
+function checked(value: unknown, file: string, root = '/'): AgentConfig {
   const config = value as AgentConfig;
   if (config.mesh.enabled && !config.controller) {
     throw new PhotonError('invalid_config', '$.controller: missing, but mesh.enabled is true', {
@@ -122,7 +122,7 @@ function checked(value: unknown, file: string): AgentConfig {
     );
   // Podman follows some paths of a container on the machine, as root (ADR 24).
   const ofPodman = config.docker.engine === 'podman' && { deployers: [] };
-  // A reboot would stop guests of which the cluster knows nothing.
-  const ofProxmox = isProxmoxHost() && { reboot: false };
-  return { ...config, policy: { ...ofPodman, ...ofProxmox, ...config.policy }, file };
+  // On Proxmox VE, a reboot would stop guests of which the cluster knows nothing.
+  const reboot = !isProxmoxHost(root);
+  return { ...config, policy: { ...ofPodman, reboot, ...config.policy }, file };
 }

@@ -7,6 +7,7 @@ import { type RunningEtcd, startStore } from '#testing/etcd.ts';
 import { freePort, waitFor } from '#testing/scratch.ts';
 import type { EndpointsView } from '#model/network/sidecar-view.ts';
 import type { ServedService } from './admin.ts';
+import { workerVariable } from '#mesh-agent/io/listen.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 import { ask, Program } from '#mesh-agent/testing/program.ts';
 
@@ -101,6 +102,8 @@ test('a process that hangs while it starts is replaced', async () => {
   const starting = await waitFor('its successor', async () =>
     (await children()).find((pid) => !previous.includes(pid)),
   );
+  // A parent waits for the `exec` of its child: a stop before that would block the parent, and not only the worker.
+  await waitFor('its exec', async () => (await readFile(`/proc/${starting}/environ`, 'utf8')).includes(workerVariable));
   process.kill(starting, 'SIGSTOP');
   await waitFor('its end', async () => !(await children()).includes(starting));
   await waitFor(

@@ -22,7 +22,7 @@ test('a guest has an address of its own in place of a port of the machine', () =
   assert.deepEqual(refused({ ...guest, extra_ports: [{ port: 81 }] }), []);
   assert.deepEqual(refused({ ...guest, run: { ...guest.run, host_port: 3000 } }), ['$.run.host_port']);
   assert.deepEqual(refused({ ...guest, replicas: 2, mesh_mode: 'none' }), ['$.mesh_mode', '$.replicas']);
-  for (const address of ['127.0.0.2', '0.0.0.0', '169.254.169.254'])
+  for (const address of ['127.0.0.2', '0.0.0.0', '169.254.169.254', '100.100.100.200', '168.63.129.16', '224.0.0.1'])
     assert.deepEqual(refused({ ...guest, run: { ...run, guest_address: address } }), ['$.run.guest_address']);
   assert.deepEqual(refused({ run: { image: 'wiki', guest_address: '10.0.3.2' } }), ['$.run.guest_address']);
 });

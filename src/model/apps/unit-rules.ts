@@ -1,6 +1,6 @@
 // Rules for a service that names an existing unit of systemd. The unit's own file says what runs, as which user, and
 // how it stops.
-import { addressKindOf, isLoopback } from '#model/core/address.ts';
+import { addressKindOf, isLoopback, metadataAddresses } from '#model/core/address.ts';
 import { calledProtocolOf } from '#model/network/ports.ts';
 import { abilitiesOf, driversThat } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
@@ -65,10 +65,11 @@ export function checkUnit(run: Run, service: Service, refuse: Refuse): void {
 
 /** Checks that a guest has an address of its own, and a sidecar that passes calls to it. */
 function checkGuest(address: string, { mesh_mode: mode }: Service, refuse: Refuse): void {
+  // A cloud's metadata service has a grant of its own.
+  const isOrdinary = addressKindOf(address) === 'unicast' && !metadataAddresses.ipv4.includes(address);
   if (isLoopback(address) || address === '0.0.0.0')
     refuse('$.run.guest_address', address, 'unit', 'is the machine itself; set run.host_port instead');
-  // A cloud's metadata service is there, which has a grant of its own.
-  if (addressKindOf(address) === 'link_local')
-    refuse('$.run.guest_address', address, 'unit', 'is link-local; give the guest an address of its bridge');
+  else if (!isOrdinary)
+    refuse('$.run.guest_address', address, 'unit', 'is a reserved address; give the guest one of its bridge');
   if (mode === 'none') refuse('$.mesh_mode', mode, 'unit', 'must be agent: the sidecar passes calls to the guest');
 }

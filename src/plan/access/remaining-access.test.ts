@@ -26,5 +26,6 @@ test('the certificate of a user is not offered for revocation with another user 
   };
   assert.equal(certificateOf('anna.b', []), 'anna-b');
   assert.equal(certificateOf('anna.b', ['anna-b']), undefined);
+  assert.equal(certificateOf('anna.b', ['anna_b']), undefined);
   assert.equal(certificateOf('anna-b', ['anna.b']), 'anna-b');
 });

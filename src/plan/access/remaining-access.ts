@@ -35,10 +35,16 @@ export function firstCreatorOf(token: Credential): string | undefined {
   return token.first_creator ?? token.created_by;
 }
 
-/** Returns the name of a user's certificate. `anna.b` has none if there is a user `anna-b`, whose name it would have. */
+/**
+ * Returns the name of a user's certificate. `anna.b` has none if there is a user `anna-b` or `anna_b`, because the
+ * certificate `anna-b` may be that user's.
+ */
 function certificateOf(name: string, users: readonly User[]): string | undefined {
   const certificate = certificateNameOf(name);
-  return certificate !== name && users.some((user) => user.name === certificate) ? undefined : certificate;
+  if (certificate === name) return certificate;
+
+  const isAmbiguous = users.some((user) => user.name !== name && certificateNameOf(user.name) === certificate);
+  return isAmbiguous ? undefined : certificate;
 }
 
 /**

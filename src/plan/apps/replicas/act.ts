@@ -7,12 +7,12 @@ import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/placement/node-usage.ts';
 import { endInstance, mayEnd } from '#plan/apps/services/ending.ts';
-import { starvedDependency } from '#plan/apps/services/dependencies.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { isExclusiveWriter } from '#plan/nodes/disconnect.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { type ManagedService, rebalanceOf, requestFor } from './managed-service.ts';
 import { pullWait } from './pull-first.ts';
+import { starvedDependency } from './released-ports.ts';
 import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
 import {
   hasRoom,
@@ -181,7 +181,7 @@ function freePorts(pass: Pass, slot: number, living: readonly Occupant[]): void 
   if (managed.dependency()?.reason !== 'waiting_for_dependency') return;
 
   for (const { view } of living.filter(({ state }) => state === 'outdated')) {
-    const starved = starvedDependency(managed.context.snapshot.tables, managed.service, view.assignment?.record);
+    const starved = view.assignment && starvedDependency(managed, view.assignment.record);
     if (starved !== undefined && !waitsBeforeStop(pass, slot, view)) stop(pass, view, `${starved} needs its port`);
   }
 }

@@ -442,6 +442,23 @@ export function hasRoom(managed: ManagedService, slot: number): boolean {
   return [...managed.placer().refusals(requestFor(managed, slot)).values()].includes(undefined);
 }
 
+/** Returns the nodes that can take the next instance of a slot, once the slot's present instances have ended. */
+export function nodesForSuccessor(managed: ManagedService, slot: number): string[] {
+  const { context, parts } = managed;
+  const tie: Tie | undefined =
+    tieOf(homeFor(managed, slot), previousOf(managed, slot).pinned) ?? bindingOf(managed, slot);
+  const request =
+    tie?.use === undefined
+      ? requestFor(managed, slot, { boundTo: tie?.node, isTied: tie !== undefined })
+      : returningRequest(managed, slot, tie.node);
+  const own = parts.instances.flatMap(({ assignment, record }) => (record.slot === slot && assignment?.record) || []);
+
+  const refusals = withoutAssignments(context.fleet(), own, () =>
+    new Placer(context.fleet(), request).refusals(request),
+  );
+  return [...refusals].flatMap(([node, filter]) => (filter === undefined ? node : []));
+}
+
 /** Returns when the first avoided port may be allocated again. */
 function portsFreeAt({ snapshot }: PlanContext): number | undefined {
   const { memory, monotonicMs, nowMs } = snapshot;

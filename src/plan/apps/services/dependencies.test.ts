@@ -283,3 +283,37 @@ test('a service that waits for a job releases a port to the dependency of that j
   assert.deepEqual(update([], 8081), { db: ['b'], stopsEarly: false, hasBegun: true });
   assert.partialDeepStrictEqual(update(data, 8080), { stopsEarly: false, hasBegun: false });
 });
+
+/** Moves the port 8080 from three replicas of `web` to `db`. Returns the nodes on which `web` stops for that. */
+function handOverPort(db: Partial<Service>, web: Partial<Service> = {}) {
+  const on = (port: number) => ({ publish: [{ host_port: port, port: 80 }] });
+  const cluster = new ModelCluster();
+  for (const id of ['a', 'b', 'c']) cluster.addNode(id, { labels: { zone: id } });
+  cluster.put('service', serviceOf('web', { replicas: 3, run: { image: 'web:1', ...on(8080) }, ...web }));
+  cluster.settle();
+  const nodeOfInstance = new Map(cluster.assignments('web').map((record) => [record.instance_id, record.node_id]));
+
+  cluster.put('service', serviceOf('db', { run: { image: 'db:1', ...on(8080) }, ...db }));
+  cluster.put(
+    'service',
+    serviceOf('web', { replicas: 3, after: ['db'], run: { image: 'web:2', ...on(8081) }, ...web }),
+  );
+  const stopped: unknown[] = [];
+  cluster.settle(200, ({ key, reason }) => {
+    if (reason.includes('db needs its port')) stopped.push(nodeOfInstance.get(key.split('/').at(-1) ?? ''));
+  });
+  return { stopped, db: cluster.assignments('db').map(({ node_id: node }) => node) };
+}
+
+test('only one replica stops for the port of a dependency, even if the disruption budget allows all', () => {
+  assert.deepEqual(handOverPort({}, { update: { max_unavailable: 3 } }), { stopped: ['a'], db: ['a'] });
+});
+
+test('the replica that stops for the port of a dependency is on a node that can take it', () => {
+  for (const node of ['a', 'b', 'c'])
+    assert.deepEqual(handOverPort({ placement: { constraints: [`zone==${node}`] } }), { stopped: [node], db: [node] });
+});
+
+test('no replica stops for a dependency that lacks more than the port', () => {
+  assert.deepEqual(handOverPort({ placement: { roles: ['missing'] } }), { stopped: [], db: [] });
+});

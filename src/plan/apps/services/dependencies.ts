@@ -6,10 +6,9 @@
 // does not: the wait would use up its own deadline, delay the replacement of a lost instance, and keep a port that the
 // dependency needs.
 import { dependenciesOf, dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
-import type { Assignment, JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { isUpgradeJobName } from '#model/databases/marker.ts';
-import { type Explained, explain, type ReasonCode } from '#model/explain/reasons.ts';
-import { isSamePort, machinePortsOf } from '#model/network/publish.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
@@ -38,43 +37,6 @@ export function dependencyWait(
     services: waits.map(({ name }) => name),
     problems: waits.map(({ problem }) => problem),
   });
-}
-
-/** The reasons of an instance that its node, or any node, cannot take. */
-const placementReasons: readonly string[] = [
-  'bound',
-  'bound_to_node',
-  'local_volume',
-  'no_node',
-] satisfies ReasonCode[];
-
-/**
- * Returns a service that `service` waits for, also through others, and that cannot be placed while `instance` publishes
- * a port. Only a port that `service` no longer requests counts. Unless the instance stops, both wait for ever.
- */
-export function starvedDependency(
-  { services, statuses }: ClusterTables,
-  service: Service,
-  instance: Assignment | undefined,
-): string | undefined {
-  const requested = machinePortsOf(service.run);
-  const released = machinePortsOf(instance?.run).filter((port) => !requested.some((other) => isSamePort(port, other)));
-  if (released.length === 0) return undefined;
-
-  const awaited = new Set(dependenciesOf(service));
-  for (const name of awaited) {
-    const entry = services.get(name);
-    if (!entry) continue;
-    for (const next of dependenciesOf(entry.record)) awaited.add(next);
-
-    const needsPort = machinePortsOf(entry.record.run).some((port) =>
-      released.some((other) => isSamePort(port, other)),
-    );
-    const { blocked = [], observed_mod_revision: observed = 0 } = statuses.get(name)?.record ?? {};
-    const hasNoPlace = observed >= entry.modRevision && blocked.some(({ reason }) => placementReasons.includes(reason));
-    if (needsPort && hasNoPlace) return name;
-  }
-  return undefined;
 }
 
 /** Returns the revision that a service is rolling out or building, even if its status does not show that yet. */

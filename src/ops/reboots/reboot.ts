@@ -10,9 +10,10 @@ import { checkExists, listKind } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import type { RebootStep } from '#plan/reboots/impact.ts';
 import { planReboot, type RebootPlan, refuseOtherReboot } from '#plan/reboots/order.ts';
+import { postponeWindow } from '#plan/reboots/window.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { commitWrite, retryOnConflict } from '#ops/store/audited-commit.ts';
+import { changeOf, commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { keyIdsOf } from '#plan/core/entries.ts';
 import type { ActivityId } from '#model/activities/activity.ts';
 import { rebootId } from '#plan/activities/reboot.ts';
@@ -78,7 +79,11 @@ export function startReboot(context: OpContext, { steps, timeoutMs }: RebootInpu
       expect: (tables.reboot ?? tables.invalid.get(key))?.modRevision ?? 0,
       value: encodeRecord(record),
     };
-    await commitWrite(context, write);
+    const writes = [write];
+    const meta = postponeWindow(tables);
+    if (meta && tables.meta)
+      writes.push({ key: tables.meta.key, expect: tables.meta.modRevision, value: encodeRecord(meta) });
+    await commitAudited(context, { writes }, [changeOf(context, write, undefined)]);
     return rebootId(record);
   });
 }

@@ -13,9 +13,8 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { withIntent } from '#plan/nodes/intent.ts';
 import type { RebootStep } from './impact.ts';
 import { cancelled, nextOfReboot, type RebootProgress, rebootOf } from './node-step.ts';
-import { isRebooting, returned, withoutReboot } from './record.ts';
+import { awaitsAdmission, isRebooting, returned, withoutReboot } from './record.ts';
 import { restartSeals } from './sealing.ts';
-import { awaitsAdmission } from './window.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 const maxTextLength = 1024;

@@ -30,7 +30,7 @@ import {
   stopsStore,
   type Voter,
 } from './impact.ts';
-import { isRebooting } from './record.ts';
+import { awaitsAdmission, isRebooting } from './record.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
 export interface RebootPlan extends WithActions {
@@ -165,7 +165,7 @@ function howBegun(node: Node, isUpdate: boolean): string {
 
 /**
  * Throws `conflict` if a node other than the named ones is rebooting, or waits for its turn. A reboot continues no
- * update, nor the reverse.
+ * update, nor the reverse. The run of a maintenance window gives way while it waits between two machines.
  */
 export function refuseOtherReboot(
   tables: ClusterTables,
@@ -173,7 +173,8 @@ export function refuseOtherReboot(
   isUpdate: boolean,
 ): void {
   const run = tables.reboot?.record;
-  const pendingSteps = run && run.outcome === undefined && !run.cancelled ? run.steps.slice(run.done) : [];
+  const isUnderWay = run && run.outcome === undefined && !run.cancelled && !awaitsAdmission(run);
+  const pendingSteps = isUnderWay ? run.steps.slice(run.done) : [];
   const rebooting = [...tables.nodes.values()].flatMap(({ record }) =>
     isRebooting(record) ? { node_id: record.node_id, update: record.reboot?.update } : [],
   );

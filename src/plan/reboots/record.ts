@@ -2,7 +2,7 @@
 // controller ends the drain. For an update of the operating system, the agent checks before the drain, and installs
 // after it.
 // Guarantees: pure. The node gets back the intent that it had. A user who changes its intent cancels the reboot.
-import type { Condition, Node } from '#model/core/generated.ts';
+import type { Condition, Node, RollingReboot } from '#model/core/generated.ts';
 import { faultsOf } from '#plan/nodes/unfit.ts';
 
 export type Reboot = NonNullable<Node['reboot']>;
@@ -12,6 +12,11 @@ export const forbidsReboot = 'the policy of the node does not allow it (policy.r
 /** Checks whether the node is drained for a reboot, and has not returned yet. */
 export function isRebooting({ intent, reboot }: Node): boolean {
   return reboot !== undefined && reboot.phase !== 'checking' && reboot.phase !== 'returned' && intent === 'draining';
+}
+
+/** Checks whether the next machine of a window's run has not been admitted yet. */
+export function awaitsAdmission({ cancelled, done, outcome, window }: RollingReboot): boolean {
+  return window !== undefined && outcome === undefined && !cancelled && window.admitted <= done;
 }
 
 /**

@@ -5,7 +5,7 @@ import { timestamp } from '#model/core/time.ts';
 import { askProblems } from '#plan/explain/testing/ask.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { planReboot } from './order.ts';
-import { isWindowDue, planWindow, type WindowFacts } from './window.ts';
+import { isWindowDue, planWindow, postponeWindow, type WindowFacts } from './window.ts';
 
 const dayS = 86_400;
 const windowS = 1800;
@@ -136,6 +136,29 @@ test('at the end of the window, the current machine finishes, and the next one d
   after(cluster, 5);
   assert.deepEqual([runOf(cluster)?.done, cluster.node('b')?.reboot], [1, undefined]);
   assert.match(problemsOf(cluster), /stopped at b: the window ended before/);
+});
+
+test("a window that waits between two machines gives way to an operator's reboot, and starts again afterwards", () => {
+  const cluster = clusterOf();
+  const nodes = [cluster.node('a') ?? assert.fail()];
+  const request = { nodes, isAll: false, isUpdate: false, systems: undefined, voters: [], machine: undefined };
+  after(cluster, dayS);
+  assert.throws(() => planReboot(cluster.snapshot(), request), /the update of node\/a has not ended/);
+  assert.equal(postponeWindow(cluster.tables), undefined);
+
+  report(cluster, 'a', 'done');
+  after(cluster, 5, { hasCriticalProblem: true });
+  const { steps } = planReboot(cluster.snapshot(), request);
+  const run = { steps, timeout_s: 600, done: 0, since: timestamp(cluster.nowMs) };
+  cluster.put('cluster', postponeWindow(cluster.tables) ?? assert.fail());
+  cluster.put('reboot', run);
+  assert.equal(after(cluster, 5), false);
+  assert.match(problemsOf(cluster), /another reboot or update had not ended/);
+
+  cluster.put('reboot', { ...run, cancelled: true });
+  cluster.settle();
+  after(cluster, 5);
+  assert.deepEqual([runOf(cluster)?.steps.map(({ node_id: id }) => id), problemsOf(cluster)], [['a', 'b'], '']);
 });
 
 test('a run that times out leaves no node drained, and stays a problem', () => {

@@ -1,6 +1,6 @@
 // Decides when a maintenance window starts a rolling update, and when each of its machines may begin. Pure.
-// Guarantees: a window starts at most one run, and only while it is open. No machine begins during a critical problem.
-// A window that starts no run records why. It replaces no run of an operator.
+// Guarantees: a window starts a run only while it is open, and a second one only if an operator has replaced the first.
+// No machine begins during a critical problem. A window that starts no run records why. It replaces no run of an operator.
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, Node, RollingReboot } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -11,7 +11,7 @@ import { oldestFormat } from '#model/store/format.ts';
 import type { ClusterSnapshot, ClusterTables, Schedules } from '#plan/core/cluster/snapshot.ts';
 import { downMembersOf, lacksUpdater, type RebootStep, type Voter } from './impact.ts';
 import { planReboot } from './order.ts';
-import { forbidsReboot, isRebooting } from './record.ts';
+import { awaitsAdmission, forbidsReboot, isRebooting } from './record.ts';
 
 type LastMaintenance = NonNullable<ClusterMeta['last_maintenance']>;
 
@@ -31,6 +31,7 @@ export interface WindowPlan {
 const firstFormatWithWindow = 4;
 const stepTimeoutS = 3600;
 const maxProblemLength = 1024;
+const otherRun = 'another reboot or update had not ended';
 
 const timeOf = (text: string): number => parseTimestamp(text) ?? 0;
 
@@ -68,11 +69,6 @@ export function whyNotMaintained({ os_update: report, policy }: Node): string | 
   if (policy?.reboot === false) return forbidsReboot;
   if (!report) return lacksUpdater;
   return report.updater === 'rauc' ? 'the format of the release in a RAUC bundle is unknown' : undefined;
-}
-
-/** Checks whether the next machine of a window's run has not been admitted yet. */
-export function awaitsAdmission({ cancelled, done, outcome, window }: RollingReboot): boolean {
-  return window !== undefined && outcome === undefined && !cancelled && window.admitted <= done;
 }
 
 /** Checks whether `planWindow` has anything to decide. */
@@ -121,6 +117,18 @@ export function planWindow(snapshot: ClusterSnapshot, facts: WindowFacts): Windo
   };
 }
 
+/**
+ * Returns the meta record to write when an operator's run replaces the waiting run of a window. The window then starts
+ * again afterwards, or reports that it could not. Undefined if no such run waits.
+ */
+export function postponeWindow({ meta, reboot }: ClusterTables): ClusterMeta | undefined {
+  const last = meta && lastWindowOf(meta.record);
+  if (!meta || !last || !reboot || !awaitsAdmission(reboot.record)) return undefined;
+
+  const beforeOpening = timestamp(timeOf(last.opened_at) - 1000);
+  return { ...meta.record, last_maintenance: { ...last, settled_until: beforeOpening, problem: otherRun } };
+}
+
 function withLast(meta: ClusterMeta, last: LastMaintenance): WindowPlan {
   return sameJson(last, meta.last_maintenance) ? {} : { meta: { ...meta, last_maintenance: last } };
 }
@@ -165,8 +173,7 @@ function whyBlocked(tables: ClusterTables, { hasCriticalProblem, voters }: Windo
 
   const run = tables.reboot?.record;
   const hasOpenRun = run ? run.outcome === undefined : tables.invalid.has(keyOf(tables.clusterId, 'reboot'));
-  if (hasOpenRun || [...tables.nodes.values()].some(({ record }) => isRebooting(record)))
-    return 'another reboot or update had not ended';
+  if (hasOpenRun || [...tables.nodes.values()].some(({ record }) => isRebooting(record))) return otherRun;
   return undefined;
 }
 

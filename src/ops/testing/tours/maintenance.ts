@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { keyOf } from '#model/core/keys.ts';
+import { readMeta } from '#ops/network/meta.ts';
 import { putWebOn } from '#ops/testing/agents.ts';
+import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
@@ -14,6 +17,17 @@ export const tour: Tour = async (ops, context) => {
   assert.match(status.next_at ?? '', /T19:00:00/);
   assert.match(status.warnings.join('\n'), /does not update n1: .*names no updater.*\nyou get no alert/);
   assert.deepEqual(await ops.showMaintenanceWindow(context), status);
+
+  // The run of a window waits for its next machine, and an operator's reboot replaces it.
+  const since = status.window?.since;
+  const step = { node_id: 'n1', boot_id: 'boot', down: [], stops_store: false };
+  const meta = { ...(await readMeta(context)), last_maintenance: { opened_at: since, settled_until: since } };
+  const steps = ['n0', 'n1'].map((id) => ({ ...step, node_id: id, update: since }));
+  const window = { ends_at: since, admitted: 1 };
+  await putAs(context, keyOf('demo', 'cluster'), meta);
+  await putAs(context, keyOf('demo', 'reboot'), { steps, timeout_s: 60, done: 1, since, window });
+  await ops.startReboot(context, { steps: [step], timeoutMs: 1000 });
+  assert.match((await ops.showMaintenanceWindow(context)).last?.result ?? '', /another reboot or update had not ended/);
 
   assert.deepEqual(await ops.unsetMaintenanceWindow(context), { changed: true });
   assert.deepEqual(await ops.unsetMaintenanceWindow(context), { changed: false });

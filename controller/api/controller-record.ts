@@ -19,6 +19,7 @@ export interface PresenceOptions extends ClusterPorts, LeasePorts {
   caIds: () => string[];
   masterKeyIds: () => string[];
   masterKeyProblem: () => string | undefined;
+  unsealsByLogin: () => boolean;
   /** Which CAs the store accepts and uses. */
   storeTrust: () => Controller['store'];
   downMembers: () => string[];
@@ -69,6 +70,7 @@ export function announce(options: PresenceOptions): Presence {
       endpoints: [...options.endpoints()],
       node_addresses: options.nodeAddresses(),
       ...(keyProblem && { master_key_problem: keyProblem }),
+      ...(options.unsealsByLogin() && { unseals_by_login: true }),
       ...(trust && { store: trust }),
       ...(down.length > 0 && { down_members: down }),
       ...(expiring.length > 0 && { expiring }),

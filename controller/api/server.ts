@@ -149,6 +149,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     caIds: () => authorities.caIds(),
     masterKeyIds: () => keyring.reported(),
     masterKeyProblem: () => keyring.problem(),
+    unsealsByLogin: () => keyring.unsealsByLogin(),
     storeTrust: () => etcdTlsCheck.current(),
     downMembers: memberWatch.down,
     expiring: expiryWatch.expiring,

@@ -7,7 +7,14 @@ import { retryOnce } from '#platform/exceptions.ts';
 import type { ClusterPorts, Guard, KeyValue } from '#platform/ports.ts';
 import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import type { ClusterMeta, Controller, MasterKeys, Node, RevokedCertificate } from '#model/core/generated.ts';
+import type {
+  ClusterMeta,
+  Controller,
+  MasterKeys,
+  Node,
+  OidcSettings,
+  RevokedCertificate,
+} from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import { sourceAddressesOf } from '#plan/install/ufw.ts';
@@ -33,6 +40,7 @@ function subscriberOf(mirror: Mirror, prefixes: readonly string[]): (handler: ()
 class CachedRecords {
   meta: ClusterMeta | undefined;
   masterKeys: Entry<MasterKeys> | undefined;
+  oidc: Entry<OidcSettings> | undefined;
   readonly controllers = new Map<string, Controller>();
   readonly nodes = new Map<string, Entry<Node>>();
   readonly revoked = new Map<string, RevokedCertificate>();
@@ -43,6 +51,7 @@ class CachedRecords {
     const { key, record } = parsed.entry;
     if (parsed.kind === 'cluster') this.meta = parsed.entry.record;
     if (parsed.kind === 'master-keys') this.masterKeys = parsed.entry;
+    if (parsed.kind === 'oidc') this.oidc = parsed.entry;
     if (parsed.kind === 'node') this.nodes.set(key, parsed.entry);
     if (parsed.kind === 'controller') this.controllers.set(key, record as Controller);
     if (parsed.kind === 'revoked-certificate') this.revoked.set(key, record as RevokedCertificate);
@@ -51,6 +60,7 @@ class CachedRecords {
   /** Forgets a deleted record. Only the record of the cluster stays. */
   delete(key: string): void {
     if (key === this.masterKeys?.key) this.masterKeys = undefined;
+    if (key === this.oidc?.key) this.oidc = undefined;
     this.controllers.delete(key);
     this.revoked.delete(key);
     this.nodes.delete(key);
@@ -68,7 +78,11 @@ export function openClusterCache(options: ClusterCacheOptions) {
   const { store, clusterId, clock, onAuthorities } = options;
   const caKey = keyOf(clusterId, 'ca');
   const metaKey = keyOf(clusterId, 'cluster');
-  const keyringPrefixes = [keyOf(clusterId, 'master-keys'), prefixOf(clusterId, 'controller')];
+  const keyringPrefixes = [
+    keyOf(clusterId, 'master-keys'),
+    keyOf(clusterId, 'oidc'),
+    prefixOf(clusterId, 'controller'),
+  ];
   const prefixes = [metaKey, caKey, prefixOf(clusterId, 'revoked-certificate'), prefixOf(clusterId, 'node')];
   const mirror = openMirror(store, [...prefixes, ...keyringPrefixes], options);
   const records = new CachedRecords();
@@ -110,8 +124,9 @@ export function openClusterCache(options: ClusterCacheOptions) {
     controllers: () => [...controllers].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, { api }]) => api),
     liveControllers: () => [...controllers.values()],
     masterKeys: () => records.masterKeys,
+    hasUnsealSetting: () => records.oidc?.record.unseal !== undefined,
 
-    /** Calls the handler after each change of the master keys or the controllers. */
+    /** Calls the handler after each change of the master keys, the OIDC settings or the controllers. */
     onKeysChange: subscriberOf(mirror, keyringPrefixes),
     node: (nodeId: string) => nodes.get(keyOf(clusterId, 'node', nodeId)),
 

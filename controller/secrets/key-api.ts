@@ -32,7 +32,7 @@ import type { Credentials } from '#store/access/credentials.ts';
 import { isDone, type Write } from '#store/commit.ts';
 import { lostKeyDeletions, readMasterKeys, stolenKeyDeletions } from '#store/secrets/rotation.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
-import { type Keyring, type KeyringOptions, keyTitle, lacksKey, noKey } from './keyring.ts';
+import { type Keyring, type KeyringOptions, keyTitle, noKey } from './keyring.ts';
 import { bindToTang, recoverFromTang } from './tang.ts';
 
 export interface KeyApiOptions extends KeyringOptions {
@@ -161,7 +161,7 @@ export class KeyApi {
     if (!record && !isLost) throw noKey();
     if (!record) return [];
     const lost = lostKeys(record, keyring.reported(), known.liveControllers());
-    if (lost[0] !== undefined && !isLost) throw lacksKey(record, lost[0]);
+    if (lost[0] !== undefined && !isLost) throw keyring.lacksKey(record, lost[0]);
     if (lost[0] === undefined && isLost)
       throw new PhotonError('invalid_argument', 'the master key is not lost: a controller has it', {
         next: 'Omit --key-is-lost',

@@ -17,6 +17,7 @@ import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
 import {
   isSealed,
   type KeyAction,
+  keysToRecover,
   neededKeys,
   type OwnKeys,
   planKeys,
@@ -89,6 +90,13 @@ export class Keyring implements VaultKeys {
     return first?.slice(0, 1000);
   }
 
+  /** Checks whether this controller is sealed, and an admin's login would unseal it. */
+  unsealsByLogin(): boolean {
+    const { known } = this.#options;
+    const record = known.masterKeys()?.record;
+    return record !== undefined && known.hasUnsealSetting() && keysToRecover(record, this.reported()).length > 0;
+  }
+
   get(id: string): MasterKey | undefined {
     return this.#keys.get(id);
   }
@@ -111,9 +119,22 @@ export class Keyring implements VaultKeys {
     if (found) return found;
     const record = (await readMasterKeys(this.#options))?.record;
     if (!record) throw noKey();
-    if (neededKeys(record).includes(id)) throw lacksKey(record, id);
+    if (neededKeys(record).includes(id)) throw this.lacksKey(record, id);
     throw new PhotonError('invalid_record', `the value needs the master key ${id}, which the cluster no longer has`, {
       next: setAgain,
+    });
+  }
+
+  /** Returns the error for a key that the record names, and that this controller does not have. */
+  lacksKey(record: MasterKeys, key: string): PhotonError {
+    if (!isSealed(record, key))
+      return new PhotonError('invalid_config', `this controller lacks the master key ${key}`, {
+        next: advise`See: ${commandFor('clusterStatus')}`,
+      });
+
+    const details = sealedDetails(key, this.unsealsByLogin());
+    return new PhotonError('invalid_config', sentenceOf(reasonOf('sealed', details)), {
+      next: nextStep('sealed', {}, details),
     });
   }
 
@@ -236,15 +257,3 @@ export const noKey = (): PhotonError =>
   new PhotonError('invalid_config', 'the cluster has no master key', {
     next: advise`Put its record master-keys back, or create a new key: ${commandFor('rotateKey', { is_lost: true })}`,
   });
-
-export function lacksKey(record: MasterKeys, key: string): PhotonError {
-  if (!isSealed(record, key))
-    return new PhotonError('invalid_config', `this controller lacks the master key ${key}`, {
-      next: advise`See: ${commandFor('clusterStatus')}`,
-    });
-
-  const details = sealedDetails(record, key);
-  return new PhotonError('invalid_config', sentenceOf(reasonOf('sealed', details)), {
-    next: nextStep('sealed', {}, details),
-  });
-}

@@ -284,6 +284,28 @@ test('a sealed key is on no disk, and only three different, genuine shares of it
     assert.ok(stored.includes(`master_key_${action}`), action);
 });
 
+test('the advice for a sealed cluster names single sign-on only while the OIDC settings have unseal', async (t) => {
+  const { context, dirs, read, record, rotate, set, start, stop } = await bed(t);
+  await set('a', 'a');
+  await rotate({ shares: (await splitNewKey(context, {})).shares });
+  await stop(...dirs);
+  const keys = await record();
+  const oidc = { issuer: 'https://login.example.com', client_id: 'cluster', roles: [{ group: 'ops', role: 'admin' }] };
+  const unseal = { client_id: 'unseal', tang_url: 'https://tang.example.com' };
+  await putAs(context, keyOf(clusterId, 'master-keys'), { ...keys, bound: [{ id: keys.current, jwe: 'a.b.c.d.e' }] });
+  await putAs(context, keyOf(clusterId, 'oidc'), { ...oidc, unseal });
+  await start(...dirs);
+
+  const namesLogin = async (): Promise<boolean> =>
+    JSON.stringify(await clusterStatus(context)).includes('log in with single sign-on');
+  await waitFor('the advice to log in', namesLogin);
+  await assert.rejects(read('a'), { next: /single sign-on/ });
+
+  await putAs(context, keyOf(clusterId, 'oidc'), oidc);
+  await waitFor('the advice without a login', async () => !(await namesLogin()));
+  await assert.rejects(read('a'), { next: /^give three shares/i });
+});
+
 test('after the loss of the key, a new one needs --key-is-lost, and secrets can be set again', async (t) => {
   const { dirs, read, record, rotate, set, start, stop } = await bed(t);
   await set('a', 'a');

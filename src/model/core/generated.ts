@@ -3148,6 +3148,10 @@ export interface Controller {
    */
   master_key_problem?: string;
   /**
+   * It is sealed, and an admin's login with single sign-on would unseal it.
+   */
+  unseals_by_login?: boolean;
+  /**
    * Endpoints of the store. Agents and `photoncloud-ctl` learn new members from them.
    *
    * @maxItems 32

@@ -61,8 +61,8 @@ export function keysToRecover(record: MasterKeys, own: readonly string[]): Bound
 }
 
 /** Returns the details of the reason `sealed`. */
-export function sealedDetails(record: MasterKeys, key: string): { key: string; method?: string } {
-  return isBound(record, key) ? { key, method: 'sso' } : { key };
+export function sealedDetails(key: string, unsealsByLogin: boolean): { key: string; method?: string } {
+  return unsealsByLogin ? { key, method: 'sso' } : { key };
 }
 
 const holds = ({ master_key_ids: ids }: Controller, id: string): boolean => ids.includes(id);
@@ -158,6 +158,7 @@ export function startRotation(
 export function keyProblems(record: MasterKeys | undefined, all: readonly Controller[]): Reason[] {
   const controllers = withApi(all);
   if (!record || controllers.length === 0) return [];
+  const unsealsByLogin = controllers.some((controller) => controller.unseals_by_login);
   return neededKeys(record).flatMap((key): Reason[] => {
     const lacking = controllers.filter((controller) => !holds(controller, key));
     if (lacking.length < controllers.length)
@@ -167,7 +168,7 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
     if (key === record.next) return [reasonOf('key_rotation_interrupted', { key })];
     return [
       isSealed(record, key)
-        ? reasonOf('sealed', sealedDetails(record, key))
+        ? reasonOf('sealed', sealedDetails(key, unsealsByLogin))
         : reasonOf('master_key_lost', { controllers: lacking.map(nameOf), key }),
     ];
   });

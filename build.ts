@@ -9,7 +9,7 @@ import { chmod, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'no
 import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { build, type Metafile, type Plugin } from 'esbuild';
+import { build, type Metafile, type Plugin, stop } from 'esbuild';
 import { bundleDashboard } from '#controller/dashboard/bundle.ts';
 import { embed } from '#model/core/embed.ts';
 import {
@@ -123,6 +123,8 @@ async function buildProgram(
     ],
     logLevel: 'warning',
   });
+  // esbuild would keep its memory while this process needs the most.
+  await stop();
   const [map, output] = result.outputFiles;
   if (!map || !output) throw new Error(`esbuild returned no output for ${name}`);
 

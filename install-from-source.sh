@@ -27,7 +27,7 @@ if [ -d /etc/pve ] && grep -q 0 /proc/sys/net/ipv4/ip_forward; then
 echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; sysctl net.ipv4.ip_forward=1'
 fi
 free_mb=$(awk '/^(MemAvailable|SwapFree):/ { kib += $2 } END { print int(kib * 1024 / 1e6) }' /proc/meminfo)
-[ "$free_mb" -ge 1200 ] || refuse "the build needs 1200 MB of free memory or swap, and this machine has $free_mb MB.
+[ "$free_mb" -ge 700 ] || refuse "the build needs 700 MB of free memory or swap, and this machine has $free_mb MB.
 Add swap, or build on another computer: see \"Get a package\" in docs/getting-started/install.md"
 
 cd "$(dirname "$(readlink -f "$0")")"
@@ -43,9 +43,9 @@ for tool in make npm; do command -v $tool >/dev/null || set -- "$@" $tool; done
 apt_install --no-install-recommends --no-upgrade --mark-auto "$@" >/dev/null
 
 echo "== Building the package for $arch, as $builder"
-# To save memory: /tmp may be a tmpfs, and esbuild would collect its garbage late. If memory still runs out, the kernel
-# kills the build, and no app.
-choom -n 1000 -- runuser -u "$builder" -- env TMPDIR=/var/tmp GOMEMLIMIT=500MiB make deb
+# To save memory: /tmp may be a tmpfs, and esbuild would collect its garbage late, and work on many files at once. If
+# memory still runs out, the kernel kills the build, and no app.
+choom -n 1000 -- runuser -u "$builder" -- env TMPDIR=/var/tmp GOMEMLIMIT=400MiB GOMAXPROCS=1 make deb
 
 echo '== Installing the package'
 # apt reads it as a user of its own, who may not enter the clone.

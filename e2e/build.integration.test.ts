@@ -41,7 +41,7 @@ describe('built programs', () => {
     const names = Object.keys(programs);
     const texts = await Promise.all(names.map((name) => readFile(join(dist, name), 'utf8')));
     const found = names.filter((_name, at) => texts[at]?.includes('unlistedVariablesAreDyn'));
-    assert.deepEqual(found, ['photoncloud-ctl', 'photoncloud-controller']);
+    assert.deepEqual(found, ['photoncloud-controller', 'photoncloud-ctl']);
   });
 
   test('programs have only ASCII, and their validators of records do not repeat the code for an error', async () => {

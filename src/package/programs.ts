@@ -1,9 +1,9 @@
 // The executables of a release.
 
-/** Executables and their main modules. */
+/** Executables and their main modules. The largest is built first, while the build has the most free memory. */
 export const programs = {
-  'photoncloud-ctl': 'src/cli/main.ts',
   'photoncloud-controller': 'controller/main.ts',
+  'photoncloud-ctl': 'src/cli/main.ts',
   'photoncloud-agent': 'agent/main.ts',
   'photoncloud-mesh-agent': 'mesh-agent/main.ts',
   'photoncloud-chainfire': 'src/chainfire/main.ts',

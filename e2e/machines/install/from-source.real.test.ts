@@ -46,7 +46,8 @@ before(async () => {
   const archive = 'git ls-files -coz --exclude-standard | tar --create --null --ignore-failed-read --files-from -';
   const { stdout: input } = spawn('sh', ['-c', archive], { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] });
   await server.must('chmod 700 ~; mkdir ~/photoncloud; tar --extract --directory ~/photoncloud', { user, input });
-  if (hasControllers) server.limitMemory(1.2e9);
+  // The limit also counts the programs of the system.
+  if (hasControllers) server.limitMemory(750e6);
 });
 after(async () => {
   await site?.stop();
@@ -59,10 +60,10 @@ test('without root, with an option, or with too little memory, the script exits 
   const withOption = await server.run('sudo ~/photoncloud/install-from-source.sh --help', { user });
   assert.match(withOption.stderr, /^usage: /);
   // The machine shows the memory of the whole kernel.
-  await server.write('/srv/meminfo', 'MemAvailable: 700000 kB\nSwapFree: 100000 kB\n');
+  await server.write('/srv/meminfo', 'MemAvailable: 500000 kB\nSwapFree: 100000 kB\n');
   const script = `mount --bind /srv/meminfo /proc/meminfo; /home/${user}/photoncloud/install-from-source.sh`;
   const small = await server.run(`unshare --mount sh -ec '${script}'`);
-  assert.match(small.stderr, /this machine has 819 MB\.\nAdd swap/);
+  assert.match(small.stderr, /this machine has 614 MB\.\nAdd swap/);
 
   assert.deepEqual([withoutRoot.code, withOption.code, small.code], [2, 2, 2]);
   await server.must('test ! -e /usr/bin/make');
@@ -77,11 +78,11 @@ test('one command builds only the package of this machine, as the user, and inst
   assert.equal(packages, `photoncloud_${version}_${ownArchitecture}.deb\n`);
   assert.equal(await server.must(`find ~${user} ! -user ${user}`), '');
   assert.equal(await server.must('/usr/lib/photoncloud/node --version'), `${process.version}\n`);
+  if (hasControllers) server.limitMemory(2e9);
   assert.match(await server.must('sudo photoncloud-ctl install', { user }), /The cluster \S+ is ready/);
 });
 
 test('after a change of the sources, it switches the cluster to a new build of the same version', async () => {
-  if (hasControllers) server.limitMemory(2e9);
   const previous = await releaseOfAgent();
   await server.must('echo "# A later commit." >>~/photoncloud/src/package/units/photoncloud-agent.service', { user });
 

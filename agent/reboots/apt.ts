@@ -1,14 +1,14 @@
 // Updates a machine with apt, from the machine's own sources.
 // Guarantees: asks no question, removes no package, and keeps configuration files that the owner has changed. A
-// repository that does not respond, and a package that is not fully installed, are failures. An unattended update installs
-// only the version of PhotonCloud that it has checked.
+// repository that does not respond, and a package that is not fully installed, are failures. An unattended update
+// switches only to the version of PhotonCloud that it has checked.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readOs } from '#agent/nodes/os.ts';
 import { count } from '#model/core/count.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import { formatField } from '#model/install/installation.ts';
+import { formatField, keepReleaseVariable } from '#model/install/installation.ts';
 import { formatVersion } from '#model/store/format.ts';
-import { whyReleaseSkipped } from '#plan/install/upgrade/unattended.ts';
+import { chooseRelease, type OwnPackage, type ReleaseChoice } from '#plan/install/upgrade/unattended.ts';
 import { rebootCauses } from '#plan/reboots/needs-reboot.ts';
 import type { StepResult, Unattended } from '#plan/reboots/os-update.ts';
 import { runProgram } from '#platform/system/exec.ts';
@@ -20,12 +20,14 @@ interface AptOptions {
   print: (text: string) => void;
   onWait: (cause: string) => Promise<void>;
   unattended: Unattended | undefined;
+  /** The machine keeps its release, even if dpkg configures the package of another one. */
+  keepsRelease?: boolean;
 }
 
 const ownName = 'photoncloud';
 
 /** needrestart would restart the unit in which apt runs. */
-const env = {
+const aptEnv = {
   DEBIAN_FRONTEND: 'noninteractive',
   UCF_FORCE_CONFFOLD: '1',
   APT_LISTCHANGES_FRONTEND: 'none',
@@ -48,7 +50,9 @@ const lockPauseMs = 2000;
  * Runs apt-get or dpkg, and retries while another program has their lock. apt's own timeout covers neither `update` nor
  * dpkg.
  */
-async function run(program: string, args: readonly string[], { onWait, print, signal }: AptOptions): Promise<string> {
+async function run(program: string, args: readonly string[], options: AptOptions): Promise<string> {
+  const { keepsRelease, onWait, print, signal } = options;
+  const env = { ...aptEnv, [keepReleaseVariable]: keepsRelease ? 'yes' : '' };
   for (let waitedMs = 0; ; waitedMs += lockPauseMs) {
     try {
       const output = await runProgram(program, args, { env, signal });
@@ -92,33 +96,38 @@ function summaryOf(output: string): { packages: number; keptBack: string } {
 const needsReboot = async (): Promise<boolean> => rebootCauses(await readOs()).length > 0;
 
 /** What an update does with the package of PhotonCloud. */
-interface OwnPackage {
+interface OwnUpdate extends ReleaseChoice {
   /** Arguments of apt-get that fix its version: another program may fetch newer lists before the installation. */
   pin: string[];
-  skipped?: StepResult['skipped_release'];
-  /** The machine got its release without the package, as from `node add`. */
-  isMissing?: boolean;
 }
 
-/** Chooses the version of PhotonCloud for an unattended update. Throws if dpkg would switch to a skipped release. */
-async function chooseOwnPackage(options: AptOptions): Promise<OwnPackage> {
-  const { unattended } = options;
-  if (!unattended) return { pin: [] };
-  const installed = (await listPackages()).find(({ name }) => name === ownName);
-  if (!installed) return { pin: [], isMissing: true };
+async function planOwnUpdate(options: AptOptions): Promise<OwnUpdate> {
+  const own = await readOwnPackage(options);
+  const choice = chooseRelease(own, { version: ownVersion, format: formatVersion }, options.unattended);
 
-  const simulation = await run('apt-get', [...upgrade, '--simulate'], options);
-  const offered = /^Inst photoncloud \[\S+\] \((\S+)/m.exec(simulation)?.[1];
-  const keep = [`${ownName}=${installed.version}`];
-  if (offered === undefined && !installed.isUnfinished) return { pin: keep };
+  const version = choice.install ?? own.installed;
+  if (version === undefined) return { ...choice, pin: [] };
+  // `node add` has installed what this machine needs. A recommended Caddy would start, and take the port 80.
+  const flags = own.installed === undefined ? ['--no-install-recommends'] : [];
+  return { ...choice, pin: [...flags, `${ownName}=${version}`] };
+}
 
-  const version = offered ?? installed.version;
-  const running = { version: ownVersion, format: formatVersion };
-  const cause = whyReleaseSkipped({ version, format: await formatOf(version) }, running, unattended);
-  if (cause === undefined) return { pin: [`${ownName}=${version}`] };
-  if (installed.isUnfinished)
-    throw new Error(`${ownName} ${installed.version} is not fully installed, and only an operator may finish that`);
-  return { pin: keep, skipped: { version, cause } };
+async function readOwnPackage(options: AptOptions): Promise<OwnPackage> {
+  const installed = (await listPackages()).find(({ name }) => name === ownName)?.version;
+  const isHeld = (await runProgram('apt-mark', ['showhold'])).split('\n').includes(ownName);
+  const version = await (installed === undefined ? candidateVersion() : upgradeVersion(options));
+  if (version === undefined) return { installed, isHeld, offered: undefined };
+  return { installed, isHeld, offered: { version, format: await formatOf(version) } };
+}
+
+/** Returns the version of PhotonCloud that `apt-get install` would choose; undefined if no source has one. */
+async function candidateVersion(): Promise<string | undefined> {
+  return /^ +Candidate: (\d\S*)$/m.exec(await runProgram('apt-cache', ['policy', ownName]))?.[1];
+}
+
+/** Returns the version of PhotonCloud that an upgrade would install; undefined if it keeps the package. */
+async function upgradeVersion(options: AptOptions): Promise<string | undefined> {
+  return /^Inst photoncloud \[\S+\] \((\S+)/m.exec(await run('apt-get', [...upgrade, '--simulate'], options))?.[1];
 }
 
 /** Returns the format that apt's lists name for a version of PhotonCloud; undefined if they name none. */
@@ -130,9 +139,8 @@ async function formatOf(version: string): Promise<number | undefined> {
 }
 
 /** Returns the result of a step after which nothing is left to do, with what it has skipped. */
-function finished(message: string, { isMissing, skipped }: OwnPackage, skipsReboot: boolean): StepResult {
+function finished(message: string, { skipped }: OwnUpdate, skipsReboot: boolean): StepResult {
   const parts = [message];
-  if (isMissing) parts.push('skipped PhotonCloud: its package is not installed');
   if (skipped) parts.push(`skipped PhotonCloud ${skipped.version}`);
   if (skipsReboot) parts.push('skipped the reboot');
   return { state: 'installed', message: parts.join('; '), skipped_release: skipped, skipped_reboot: skipsReboot };
@@ -142,7 +150,7 @@ function finished(message: string, { isMissing, skipped }: OwnPackage, skipsRebo
 export async function checkApt(options: AptOptions): Promise<StepResult> {
   // By default, a repository that does not respond is only a warning.
   await run('apt-get', ['update', '-oAPT::Update::Error-Mode=any'], options);
-  const own = await chooseOwnPackage(options);
+  const own = await planOwnUpdate(options);
   const { keptBack, packages } = summaryOf(await run('apt-get', [...upgrade, '--simulate', ...own.pin], options));
 
   const due = Math.max(packages, (await unfinishedPackages()).length);
@@ -155,11 +163,18 @@ export async function checkApt(options: AptOptions): Promise<StepResult> {
 
 /** Installs the updates, and finishes those of an interrupted run. */
 export async function installApt(options: AptOptions): Promise<StepResult> {
-  const own = await chooseOwnPackage(options);
+  const own = await planOwnUpdate(options);
   const unfinishedBefore = await unfinishedPackages();
   // apt refuses to run after an interruption. A package that still fails here may have a fixed version.
-  await run('dpkg', ['--configure', '--pending', ...keepChangedFiles], options).catch(() => undefined);
-  const outputOrError = await run('apt-get', [...upgrade, ...own.pin], options).catch(asPhotonError);
+  // The package of a release that has rolled back is unfinished too. Only an operator's run tries it again.
+  const keepsRelease = options.unattended !== undefined || own.install !== undefined;
+  const configure = ['--configure', '--pending', ...keepChangedFiles];
+  await run('dpkg', configure, { ...options, keepsRelease }).catch(() => undefined);
+  if (!keepsRelease && (await unfinishedPackages()).includes(ownName))
+    throw new Error(`not fully installed: ${ownName} (see journalctl -u photoncloud-agent)`);
+
+  const upgradeOptions = { ...options, keepsRelease: own.install === undefined };
+  const outputOrError = await run('apt-get', [...upgrade, ...own.pin], upgradeOptions).catch(asPhotonError);
   const unfinished = await unfinishedPackages();
   const problems = [
     ...(unfinished.length > 0 ? [`not fully installed: ${unfinished.join(', ')} (see /var/log/apt/term.log)`] : []),

@@ -4,7 +4,13 @@
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { dependencies } from '#model/install/dependencies.ts';
-import { architectures, formatField, installPaths, linkedPrograms } from '#model/install/installation.ts';
+import {
+  architectures,
+  formatField,
+  installPaths,
+  keepReleaseVariable,
+  linkedPrograms,
+} from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { type Release, removeShortLinkScript } from '#platform/system/release.ts';
 
@@ -65,7 +71,7 @@ Description: ${summary}
     const write = (name: string, text: string): Promise<void> => writeFile(join(tree, 'DEBIAN', name), text);
     await mkdir(join(tree, 'DEBIAN'));
     await write('control', control);
-    await write('postinst', `#!/bin/sh\n[ "$1" != configure ] || ${afterInstall}\n`);
+    await write('postinst', `#!/bin/sh\n[ "$1" != configure ] || [ "$${keepReleaseVariable}" ] || ${afterInstall}\n`);
     await write('prerm', `#!/bin/sh\n[ "$1" != remove ] || ${beforeRemoval}\n`);
     await write('postrm', `#!/bin/sh\n[ "$1" != remove ] || ${afterRemoval}\n`);
     await runProgram('sh', ['-c', 'cd "$0" && chmod 755 . p* && chmod 644 control', join(tree, 'DEBIAN')]);

@@ -1,6 +1,7 @@
 // The first commands of the README, on machines without Node.js: the package, `install`, `node add`, and `uninstall`.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
+import { aptRepositoryFiles } from '#model/install/installation.ts';
 import { waitFor } from '#testing/scratch.ts';
 import { call, serviceOf } from '#e2e/scenarios/support.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
@@ -151,6 +152,17 @@ test('node add can be repeated, and starts a missing agent', async () => {
   await two.must('systemctl disable --now photoncloud-agent; rm /etc/systemd/system/photoncloud-agent.service');
   assert.match(await ctl(`node add root@${two.ip} --roles ingress`), /node\/two is active/);
   await two.must('systemctl is-enabled photoncloud-agent; photoncloud-ctl doctor');
+});
+
+test('node add passes on the apt repository of PhotonCloud, unless the machine has it already', async () => {
+  const [keyFile, sourceFile] = aptRepositoryFiles;
+  await one.must(`mkdir -p /etc/apt/keyrings; echo key >${keyFile}; echo '# source' >${sourceFile}`);
+  await ctl(`node add root@${two.ip} --roles ingress`);
+  assert.equal(await two.must(`runuser -u _apt cat ${keyFile} ${sourceFile}`), 'key\n# source\n');
+
+  await two.write(sourceFile, '# mirror\n');
+  await ctl(`node add root@${two.ip} --roles ingress`);
+  assert.equal(await two.read(sourceFile), '# mirror\n');
 });
 
 test('removing the package keeps the data, and install starts the cluster again', async () => {

@@ -140,10 +140,21 @@ test('a release that does not start is rolled back, with an alert, and the node 
   );
 });
 
+test('the next window does not try that release again, and installs the other updates', async () => {
+  const agentPid = (): Promise<string> => one.must('systemctl show --value --property MainPID photoncloud-agent');
+  const pidBefore = await agentPid();
+  await one.must('rm /run/reboot-required');
+  await publish(one, 4);
+  await openWindow();
+  assert.match(await result(), /succeeded: node-1: installed 1 package.*skipped PhotonCloud 98.0.0\n/);
+  assert.deepEqual([await installed(one), await agentPid()], ['4 installed', pidBefore]);
+  await alertAbout('has skipped PhotonCloud 98.0.0: the machine has rolled back from it');
+});
+
 test('a single server installs a release of its format, reboots, and has no problem of the window afterwards', async () => {
   await one.must('rm /srv/98.0.0.deb');
   await buildVariant(one, '99.0.0', formatVersion);
-  await publish(one, 4);
+  await publish(one, 5, 'touch /run/reboot-required');
   const off = one.untilOff();
   await openWindow();
   await off;
@@ -154,4 +165,14 @@ test('a single server installs a release of its format, reboots, and has no prob
   assert.deepEqual([await runningVersion(), run.steps[0]?.down], ['99.0.0', ['files']]);
   assert.notEqual(await containerOf(one, 'files'), '');
   assert.doesNotMatch(await problems(), /maintenance window/);
+});
+
+test('a machine without the package, as after node add, gets the next release from its repository', async () => {
+  await one.must(`rm /srv/99.0.0.deb /var/lib/dpkg/info/photoncloud.p*rm; dpkg --purge photoncloud
+    ln -s /opt/photoncloud/current/photoncloud-ctl /opt/photoncloud/current/photoncloud-agent /usr/bin`);
+  await buildVariant(one, '99.1.0', formatVersion);
+  await publish(one, 6);
+  await openWindow();
+  assert.match(await result(), /succeeded: node-1: installed 2 packages; no reboot needed\n/);
+  assert.equal(await runningVersion(), '99.1.0');
 });

@@ -1,8 +1,9 @@
 // node add: installs PhotonCloud on machines over SSH, and joins them.
 // Guarantees: changes no machine before all were checked. A token is for one node, and is in no argument list. Can be
 // repeated.
+import { dirname } from 'node:path';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { installPaths } from '#model/install/installation.ts';
+import { aptRepositoryFiles, installPaths } from '#model/install/installation.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { anyMeshOf } from '#model/network/wireguard.ts';
 import { findJoinTarget, type NewNodeOptions, refuseIgnoredOptions } from '#ops/certificates/join-target.ts';
@@ -19,6 +20,7 @@ import {
   type RemoteMachine,
 } from '#plan/install/node-add.ts';
 import { checkFit } from '#plan/install/upgrade/upgrade.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import { ownRelease, type Release } from '#platform/system/release.ts';
 import { insist } from '#install/machine/admin.ts';
 import { rememberDestination, rememberedDestination } from '#install/ssh/destinations.ts';
@@ -196,6 +198,7 @@ async function add(
   for (const { advice, message, result } of troubles) say(`${result.toUpperCase()} ${message}; ${advice}`);
   if (troubles.some(({ result }) => result === 'fail'))
     throw new PhotonError('unsupported', 'this machine cannot become a node yet');
+  if (await copyAptRepository(shell)) say("added this machine's apt repository of PhotonCloud, for later releases");
   if (target.isHardened)
     for (const line of (await shell.run(`${dir}/photoncloud-ctl machine harden`)).split('\n')) if (line) say(line);
   if (isNew)
@@ -212,6 +215,27 @@ async function add(
     return (isAlive && (node?.state === 'active' || node?.state === 'draining')) || undefined;
   });
 }
+
+/**
+ * Gives a machine with apt the repository of PhotonCloud that this one has, so that its updates find new releases.
+ * Returns whether it has done so. A machine that has the repository already keeps its own files.
+ */
+async function copyAptRepository(shell: RootShell): Promise<boolean> {
+  const [keyFile, sourceFile] = aptRepositoryFiles;
+  const key = await diskFiles.read(keyFile);
+  const source = await diskFiles.read(sourceFile);
+  if (key === undefined || source === undefined) return false;
+  const lacksSource = `if command -v apt-get >/dev/null && [ ! -e ${sourceFile} ]; then echo missing; fi`;
+  if (!(await shell.run(lacksSource)).includes('missing')) return false;
+
+  await shell.run(writeScript(keyFile), key);
+  await shell.run(writeScript(sourceFile), source);
+  return true;
+}
+
+/** Returns a script that writes its input to a file for all users, which is never half written. apt ignores `~`. */
+const writeScript = (file: string): string =>
+  `umask 022; mkdir -p ${dirname(file)} && cat >${file}~ && mv ${file}~ ${file}`;
 
 /** Joins a machine to the cluster over SSH, with a token for one use that it revokes afterwards. */
 async function join(

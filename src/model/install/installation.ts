@@ -127,3 +127,12 @@ export const needsFullPackage =
 
 /** The field of the .deb that has the release's format. A machine reads it from apt's lists, before it installs. */
 export const formatField = 'PhotonCloud-Format';
+
+/** With this environment variable, dpkg finishes the installation of the .deb, and the machine keeps its release. */
+export const keepReleaseVariable = 'PHOTONCLOUD_KEEP_RELEASE';
+
+/** The files with which src/package/install.sh adds the apt repository of PhotonCloud: the key, then the source. */
+export const aptRepositoryFiles = [
+  '/etc/apt/keyrings/photoncloud.asc',
+  '/etc/apt/sources.list.d/photoncloud.sources',
+] as const;

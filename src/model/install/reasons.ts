@@ -26,6 +26,12 @@ export const installReasons = {
     (_, { node }) =>
       advise`start photoncloud-controller there, or remove the machine: ${commandFor('removeControlPlane', { machine: node })}`,
   ),
+  versions_differ: row(
+    { newest: 'text', behind: 'texts' },
+    ({ behind, newest }) =>
+      `the cluster runs several versions of PhotonCloud. These are older than ${newest}: ${behind.join(', ')}`,
+    advise`install one release on all machines: ${commandFor('upgrade')}. A maintenance window does that only on machines that name the updater apt, and have the apt repository of PhotonCloud`,
+  ),
   // The backup of the cluster.
   backup_failed: row(
     { controller: 'text', step: 'text', problem: 'text?' },

@@ -61,6 +61,12 @@ export const rebootReasons = {
     ({ version }) => `the maintenance window has skipped PhotonCloud ${version}, which has a new or unknown format`,
     advise`export the store, install that release with ${commandFor('updateOs', { all: true })}, and finish the upgrade. To stay with this release, run on the machine: apt-mark hold photoncloud`,
   ),
+  release_rolled_back: row(
+    { version: 'text' },
+    ({ version }) =>
+      `the maintenance window has skipped PhotonCloud ${version}: the machine has rolled back from it, or its installation was interrupted`,
+    'fix the cause, and run on the machine: apt-get install --reinstall photoncloud. Or wait for the next release. To stay with the running release: apt-mark hold photoncloud',
+  ),
   release_would_seal: row(
     { version: 'text' },
     ({ version }) =>

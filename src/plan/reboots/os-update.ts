@@ -19,7 +19,7 @@ export interface SavedUpdate extends Pick<OsUpdate, 'message' | 'waits_for'> {
   /** As the order of the last step had it. */
   unattended?: Unattended | undefined;
   /** The release of PhotonCloud that an unattended update has not installed. */
-  skipped_release?: { version: string; cause: 'format' | 'older' | 'sealed' } | undefined;
+  skipped_release?: { version: string; cause: 'format' | 'older' | 'rolled_back' | 'sealed' } | undefined;
   /** The machine needs a reboot, which would leave the cluster sealed. */
   skipped_reboot?: boolean;
 }

@@ -132,3 +132,32 @@ test('an almost full directory is a problem only while it is a backup target', (
   addTarget('/mnt/larger');
   assert.deepEqual(lines(cluster), []);
 });
+
+test('several versions are a problem, unless an agent has started with the newest one in the last hour', () => {
+  const cluster = running();
+  cluster.addNode('first');
+  cluster.settle();
+  assert.deepEqual(lines(cluster), []);
+
+  cluster.put(
+    'liveness',
+    { ...(cluster.tables.liveness.get('first')?.record ?? assert.fail()), version: '2' },
+    'first',
+  );
+  const messagesAfterStart = (id: string, minutes: number): string[] => {
+    const at = timestamp(cluster.nowMs - 60_000 * minutes);
+    const event = {
+      kind: 'node',
+      id,
+      ...explain('agent_started', { adopted: 0 }),
+      first_at: at,
+      last_at: at,
+      count: 1,
+    } as const;
+    return askProblems(cluster, { events: [event] }).map(({ message, severity }) => `${severity}: ${message}`);
+  };
+  const problem = 'warning: the cluster runs several versions of PhotonCloud. These are older than 2: node/worker';
+  assert.deepEqual(messagesAfterStart('first', 59), []);
+  assert.deepEqual(messagesAfterStart('first', 61), [problem]);
+  assert.deepEqual(messagesAfterStart('worker', 1), [problem]);
+});

@@ -7,10 +7,11 @@ import { explain, type ReasonCode } from '#model/explain/reasons.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { isRouteReport } from '#plan/core/route-reports.ts';
+import { versionsIn } from '#plan/install/upgrade/versions.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
 import { isRebooting } from '#plan/reboots/record.ts';
 import { windowFailure } from '#plan/reboots/window.ts';
-import { earliest, type IndexedFacts, recordsOf } from './facts.ts';
+import { earliest, eventTimeMs, type IndexedFacts, lastEvent, recordsOf } from './facts.ts';
 import { type ClusterFinding, findingOf, quiet } from './finding.ts';
 import { repeatsRecord } from './records.ts';
 
@@ -22,7 +23,13 @@ export function nodeFindings(facts: IndexedFacts): ClusterFinding[] {
     const view = facts.nodes.get(node.node_id);
     return [...absenceFindings(facts, node, view), ...reportedFindings(facts, node), ...intentFindings(node, view)];
   });
-  return [...perNode, ...massLossFindings(facts), ...rollingRebootFindings(facts), ...windowFindings(facts)];
+  return [
+    ...perNode,
+    ...massLossFindings(facts),
+    ...rollingRebootFindings(facts),
+    ...windowFindings(facts),
+    ...versionFindings(facts),
+  ];
 }
 
 /**
@@ -125,6 +132,26 @@ function massLossFindings({ nodes, tables }: IndexedFacts): ClusterFinding[] {
 function windowFindings({ tables }: IndexedFacts): ClusterFinding[] {
   const failure = windowFailure(tables);
   return failure ? [findingOf('cluster', failure, { since: tables.meta?.record.last_maintenance?.opened_at })] : [];
+}
+
+/** For how long an upgrade counts as under way, after an agent has started with the newest version. */
+const upgradeMs = 3_600_000;
+const maxNamedNodes = 10;
+
+/** Finds the nodes that an upgrade has left behind. */
+function versionFindings(facts: IndexedFacts): ClusterFinding[] {
+  const [newest, ...older] = versionsIn(facts.all.filter((entry) => entry.ok && entry.kind === 'liveness'));
+  if (!newest || older.length === 0) return [];
+
+  const isUpgrading = [...facts.tables.liveness].some(([node, { record }]) => {
+    const start = record.version === newest.version && lastEvent(facts, 'node', node, 'agent_started');
+    // The node's clock may be ahead.
+    return start && Math.abs(facts.nowMs - eventTimeMs(start)) < upgradeMs;
+  });
+  if (isUpgrading) return [];
+
+  const behind = older.flatMap(({ programs }) => programs).slice(0, maxNamedNodes);
+  return [findingOf('cluster', explain('versions_differ', { newest: newest.version, behind }))];
 }
 
 /** Finds the failure of the last rolling reboot. It also affects the nodes that still wait. */

@@ -93,8 +93,13 @@ async function offerRevocation(
   if (printsData(context) || (tokens.length === 0 && certificate === undefined)) return;
 
   const input = { name, revokeCreated: true };
-  if (!(await confirm(context.terminal, 'Revoke all of them? Pipelines that use them stop working.')))
-    return context.terminal.err(`To revoke all of them: ${commandLine(operation, input)}\n`);
+  const credentials = [
+    ...(tokens.length > 0 ? ['these tokens'] : []),
+    ...(certificate === undefined ? [] : ['the certificate for the store']),
+  ].join(' and ');
+  const effect = tokens.length > 0 ? ' Pipelines that use the tokens stop working.' : '';
+  if (!(await confirm(context.terminal, `Revoke ${credentials}?${effect}`)))
+    return context.terminal.err(`To revoke ${credentials}: ${commandLine(operation, input)}\n`);
 
   const revoked = await context.ops[operation](input);
   printRemaining(context, name, { ...revoked, users: [], ended_invitations: [] });

@@ -111,7 +111,8 @@ test('disabling and deleting a user revoke its tokens and its certificate on req
 
     if (verb === 'delete') await must([...admin, 'user', 'disable', name]);
     const { stderr } = await cluster.ctl([...admin, 'user', verb, name]);
-    assert.match(stderr, new RegExp(`To revoke all of them: photoncloud-ctl user ${verb} ${name} --revoke-created`));
+    const offer = 'To revoke these tokens and the certificate for the store';
+    assert.match(stderr, new RegExp(`${offer}: photoncloud-ctl user ${verb} ${name} --revoke-created`));
     assert.deepEqual(await access(), [true, true, true]);
 
     const revoked = await must([...admin, 'user', verb, name, '--revoke-created']);

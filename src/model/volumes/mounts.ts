@@ -9,11 +9,16 @@ export function dataVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullabl
   return (run?.volumes ?? []).filter((volume) => !volume.read_only && volume.local !== false);
 }
 
-/** Checks whether an app writes to storage that all nodes see. */
-export function writesSharedStorage(run: Pick<t.Run, 'volumes'> | undefined): boolean {
-  return (run?.volumes ?? []).some(
+/** Returns the writable volumes on storage that all nodes see. */
+export function networkVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullable<t.Run['volumes']> {
+  return (run?.volumes ?? []).filter(
     ({ local, read_only: isReadOnly, source }) => local === false && !isReadOnly && !isMachineFile(source),
   );
+}
+
+/** Checks whether an app writes to storage that all nodes see. */
+export function writesSharedStorage(run: Pick<t.Run, 'volumes'> | undefined): boolean {
+  return networkVolumes(run).length > 0;
 }
 
 /** Checks whether replicas write to a volume of the same name, which only those on one machine share. */

@@ -54,13 +54,15 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
 /**
  * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and
  * without `confirm` an `unconfirmed` that lists the services. `purge`: also deletes what an earlier deletion has kept
- * with the data; it throws `invalid_argument` while there is data. An operator of a clone deletes its data too.
+ * with the data; it throws `invalid_argument` while there is data, which includes network volumes unless `force` is set.
+ * An operator of a clone deletes its data too.
  * @role deployer for stacks, changes
  */
 export async function* deleteStack(
   context: SecretsContext | (SecretsContext & AgentsContext),
-  { confirm, purge = false, stack }: { stack: string; confirm?: boolean; purge?: boolean },
+  { confirm, force = false, purge = false, stack }: { stack: string; confirm?: boolean; purge?: boolean; force?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
+  if (force && !purge) throw new PhotonError('invalid_argument', '--force needs --purge');
   const record = await readRecord(context, 'stack', [stack]);
   const isOperator = !context.principal || hasRole(context.principal, 'operator', stack);
   if (record?.clone && isOperator && 'openAgents' in context) {
@@ -74,8 +76,9 @@ export async function* deleteStack(
   const names = services.map((service) => keyIdsOf(service)[0] ?? '');
   // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
+  const options = { ignoresNetworkVolumes: force };
   const data = [
-    ...describeHowToDeleteData(stack, await readKeptData(context, stack, services)),
+    ...describeHowToDeleteData(stack, await readKeptData(context, stack, services, options)),
     ...(await describeDatabases(context, stack)),
   ];
   const deletion: Deletion = { stack, names, record, data, purge };
@@ -89,7 +92,7 @@ export async function* deleteStack(
   // The stack is read again, as a deployment may have written further records until now.
   const present = await follow(readStack(context, stack), () => undefined);
   const secrets = await secretNames(context, stack);
-  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets);
+  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets, options);
   const deletesHistory = isComplete(records) && data.length === 0;
   // Without its record, the next deployment would get the original's secrets, and no confinement.
   if (deletesHistory && record?.clone) await deleteServiceSecrets(context, stack);
@@ -153,7 +156,7 @@ export async function* deleteClone(
 
   // A user has given one of its services data outside of the clone.
   const { slots } = await readKeptData(context, stack, []);
-  for (const advice of describeHowToDeleteData(stack, { services: [], slots }))
+  for (const advice of describeHowToDeleteData(stack, { networkVolumes: [], services: [], slots }))
     yield { type: 'warning', ...messageFields(advise`The stack stays with data that is not its own. ${advice}`) };
   if (slots.length > 0) return records;
 
@@ -325,8 +328,8 @@ const isHistoryOrVariablesSecret = (stack: string) => (name: string) =>
   [variablesSecret, deploymentsSecret].some((of) => of(stack).name === name);
 const purgeCommand = (stack: string): Advice => commandFor('deleteStack', { stack, confirm: true, purge: true });
 
-/** Says for each service and slot with data how to delete it. */
-function describeHowToDeleteData(stack: string, { services, slots }: KeptData): (string | Advice)[] {
+/** Says for each service, slot and network volume with data how to delete it. */
+function describeHowToDeleteData(stack: string, { networkVolumes, services, slots }: KeptData): (string | Advice)[] {
   const ofSlots = slots.map(({ service, slot, sources = [] }) => {
     const stackVolumes = sources.filter((source) => stackInName(source) === stack);
     const commands = stackVolumes.map((name) => commandFor('deleteVolume', { name, confirm: true }));
@@ -337,11 +340,14 @@ function describeHowToDeleteData(stack: string, { services, slots }: KeptData): 
       );
     return advise`For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${joinAdvice(commands, '; ')}`;
   });
+  const forcedPurge = commandFor('deleteStack', { stack, confirm: true, purge: true, force: true });
+  const ofNetwork = advise`For ${networkVolumes.join(', ')}: delete the files on the file server yourself. The cluster cannot check that, so then run: ${forcedPurge}`;
   return [
     ...(services.length > 0
       ? [advise`For ${services.join(', ')}: ${commandFor('deleteStack', { stack, confirm: true })}`]
       : []),
     ...ofSlots,
+    ...(networkVolumes.length > 0 ? [ofNetwork] : []),
   ];
 }
 

@@ -20,6 +20,7 @@ import { recordOfSecret } from '#ops/secrets/change.ts';
 import { type Secrets, type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { deleteFound } from '#ops/write/delete.ts';
 import { type KeptData, keptData } from '#plan/access/kept-data.ts';
+import { servicesIn } from '#plan/stacks/deployment-records.ts';
 import { findUsers } from '#store/secrets/uses.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { entryKindOf, keyIdsOf, recordIn, recordsIn } from '#plan/core/entries.ts';
@@ -94,16 +95,23 @@ export async function secretNames(context: OpContext, stack: string): Promise<st
   return (await readRecords(context, 'secret', [stack])).map(({ name }) => name);
 }
 
+interface KeptDataOptions {
+  /** The user has stated that the data on the stack's network volumes needs no passwords. */
+  ignoresNetworkVolumes?: boolean;
+}
+
 /** Returns the data that deleted services of a stack leave. `services`: those that the caller deletes now. */
 export async function readKeptData(
   context: OpContext,
   stack: string,
   services: readonly Found<'service'>[],
+  { ignoresNetworkVolumes = false }: KeptDataOptions = {},
 ): Promise<KeptData> {
-  const [all, volumes, stacks] = await Promise.all([
+  const [all, volumes, stacks, deployments] = await Promise.all([
     listKind(context, 'service'),
     listKind(context, 'volume'),
     readRecords(context, 'stack'),
+    ignoresNetworkVolumes ? [] : readRecords(context, 'deployment', [stack]),
   ]);
   const deleted = recordsIn(services);
   const existing = all
@@ -112,7 +120,8 @@ export async function readKeptData(
   const slots = volumes.map(
     (volume) => recordIn(volume) ?? { service: keyIdsOf(volume)[0] ?? '', slot: keyIdsOf(volume)[1] ?? '' },
   );
-  return keptData(stack, { deleted, existing, slots, stacks });
+  const deployed = deployments.flatMap((deployment) => [...servicesIn(deployment.services).values()]);
+  return keptData(stack, { deleted, deployed, existing, slots, stacks });
 }
 
 /** Deletes services and policies of a stack, and then those of its `secrets` that are unused. */
@@ -121,10 +130,11 @@ export async function* deleteWithSecrets(
   stack: string,
   found: readonly (Found<'service'> | Found<'policy'>)[],
   secrets: readonly string[],
+  options: KeptDataOptions = {},
 ): AsyncGenerator<MessageEvent, Written[]> {
   const records = await Promise.all(found.map((entry) => deleteFound(context, entry)));
   const services = found.filter((entry): entry is Found<'service'> => entryKindOf(entry) === 'service');
-  return [...records, ...(yield* deleteUnused(context, stack, secrets, services))];
+  return [...records, ...(yield* deleteUnused(context, stack, secrets, services, options))];
 }
 
 /**
@@ -136,13 +146,14 @@ async function* deleteUnused(
   scope: string,
   names: readonly string[],
   services: readonly Found<'service'>[],
+  options: KeptDataOptions,
 ): AsyncGenerator<MessageEvent, Written[]> {
   const deploymentSecrets = names.filter(isOfDeployment);
   const consumers = await findUsers(context, scope, deploymentSecrets);
   const unused = deploymentSecrets.filter((name) => !consumers.some((user) => user.name === name));
   if (unused.length === 0) return [];
-  const kept = await readKeptData(context, scope, services);
-  if (kept.slots.length + kept.services.length > 0) {
+  const kept = await readKeptData(context, scope, services, options);
+  if (kept.slots.length + kept.services.length + kept.networkVolumes.length > 0) {
     const message =
       'The passwords of the compose file stay with the data of deleted services; secret show prints them. To delete them:';
     yield { type: 'note', message };

@@ -1,6 +1,7 @@
 // Finds the data that deleted services of a stack leave, whose passwords its secrets and variables may be. Pure.
 // Guarantees: data counts as the stack's unless records show that it belongs only to a stack with a longer name.
 import type { Service, Stack, Volume } from '#model/core/generated.ts';
+import { networkVolumes } from '#model/volumes/mounts.ts';
 import { stackInName } from './claims.ts';
 
 /** A volume record. An invalid one has only the ids of its key. */
@@ -10,17 +11,25 @@ export type Slot = Pick<Volume, 'service' | 'slot'> & Partial<Pick<Volume, 'orig
 export interface KeptData {
   slots: Slot[];
   services: string[];
+  /** The network volumes of services that no longer exist. The cluster cannot see whether they still have data. */
+  networkVolumes: string[];
+}
+
+interface DataFacts {
+  deleted: readonly Service[];
+  /** The services in the stack's kept deployments. */
+  deployed: readonly Service[];
+  /** The names of the services that are not deleted. */
+  existing: readonly string[];
+  slots: readonly Slot[];
+  stacks: readonly Stack[];
 }
 
 /**
- * Returns the data that stays after services of a stack are deleted: the stack's slots whose service no longer exists,
- * and the deleted services that may have other data. `existing`: the names of the services that are not deleted.
+ * Returns the data that stays after services of a stack are deleted: the stack's slots and network volumes whose
+ * service no longer exists, and the deleted services that may have other data.
  */
-export function keptData(
-  stack: string,
-  facts: { deleted: readonly Service[]; existing: readonly string[]; slots: readonly Slot[]; stacks: readonly Stack[] },
-): KeptData {
-  const { deleted, existing, slots, stacks } = facts;
+export function keptData(stack: string, { deleted, deployed, existing, slots, stacks }: DataFacts): KeptData {
   const isOwn = (slot: Slot): boolean => {
     if (deleted.some(({ name }) => name === slot.service)) return true;
     const owners = stacksOf(slot, stacks);
@@ -34,9 +43,11 @@ export function keptData(
   const withData = deleted.filter(
     ({ databases = [], run }) => databases.length > 0 || run?.volumes?.some((volume) => !volume.read_only),
   );
+  const onNetwork = deployed.filter(({ name }) => !existing.includes(name)).flatMap(({ run }) => networkVolumes(run));
   return {
     slots: slots.filter((slot) => !existing.includes(slot.service) && isOwn(slot)),
     services: withData.map(({ name }) => name),
+    networkVolumes: [...new Set(onNetwork.map(({ source }) => source))],
   };
 }
 

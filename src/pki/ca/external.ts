@@ -10,7 +10,7 @@ import { connect, createSecureContext, TLSSocket } from 'node:tls';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { readCertificate, readCertificates } from '#pki/x509/certificate.ts';
-import { keyUsageBits, oids, permitsName } from '#pki/x509/extensions.ts';
+import { keyUsageBits, oids, permitsName, subtreesOf } from '#pki/x509/extensions.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { isIssuedBy, oneLine } from '#pki/verify.ts';
 import { type Authorities, generationOf } from './authority.ts';
@@ -64,6 +64,16 @@ export function mayCertify(authority: Authority, name: string): boolean {
   return readCertificates(wholeChainOf(authority)).every((bytes) =>
     permitsName(readCertificate(bytes).nameConstraints, name),
   );
+}
+
+/**
+ * Checks whether the PKI has left the cluster's CA without a list of permitted domains. The lists of its issuers do not
+ * count, because they cover the whole company.
+ */
+export function permitsAllDomains({ certPem }: Authority): boolean {
+  // The authority's `certificate` is the anchor, which the cluster has signed itself.
+  const [signed] = readCertificates(certPem);
+  return subtreesOf(signed && readCertificate(signed).nameConstraints, 'dns').permitted.length === 0;
 }
 
 /** Returns the certificate of the key, then its issuers up to a root. */

@@ -188,23 +188,30 @@ export function readAuthorityKeyId(value: Uint8Array): Buffer | undefined {
  * `certificate_invalid`.
  */
 export function permitsName(value: Uint8Array | undefined, name: string): boolean {
-  const what = 'nameConstraints';
-  const lists = value ? der.elementsOf(der.parseDer(value), der.tags.sequence, what) : [];
   const address = isIP(name) === 0 ? undefined : ipBytes(name);
-  // Tag 0 has the permitted subtrees, and tag 1 the excluded ones. Only those of the name's own type count.
-  const [permitted = [], excluded = []] = [0, 1].map((tag) =>
-    lists
-      .flatMap((list) => (der.isContext(list, tag) ? der.contextElementsOf(list, tag, what) : []))
-      .map((subtree) => der.elementsOf(subtree, der.tags.sequence, what)[0])
-      .flatMap((base) =>
-        der.isContext(base, address ? generalNames.ip : generalNames.dns) ? [der.contentOf(base, what)] : [],
-      ),
-  );
+  const { excluded, permitted } = subtreesOf(value, address ? 'ip' : 'dns');
   const covers = (base: Buffer): boolean =>
     address ? isInNetwork(address, base) : isInDomain(name, base.toString('latin1'));
   // OpenSSL lets a wildcard pass for an excluded name.
   const excludes = (base: Buffer): boolean => covers(base) || matchesHost(name, base.toString('latin1'));
   return (permitted.length === 0 || permitted.some(covers)) && !excluded.some(excludes);
+}
+
+/** Returns the permitted and the excluded names of one type in the value of the extension `nameConstraints`. */
+export function subtreesOf(
+  value: Uint8Array | undefined,
+  type: 'dns' | 'ip',
+): Record<'excluded' | 'permitted', Buffer[]> {
+  const what = 'nameConstraints';
+  const lists = value ? der.elementsOf(der.parseDer(value), der.tags.sequence, what) : [];
+  // Tag 0 has the permitted subtrees, and tag 1 the excluded ones.
+  const [permitted = [], excluded = []] = [0, 1].map((tag) =>
+    lists
+      .flatMap((list) => (der.isContext(list, tag) ? der.contextElementsOf(list, tag, what) : []))
+      .map((subtree) => der.elementsOf(subtree, der.tags.sequence, what)[0])
+      .flatMap((base) => (der.isContext(base, generalNames[type]) ? [der.contentOf(base, what)] : [])),
+  );
+  return { permitted, excluded };
 }
 
 /** Checks whether clients accept a certificate for `name`, which may be a wildcard, from this host. */

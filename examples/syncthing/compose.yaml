@@ -71,6 +71,7 @@ services:
           nc -ll -p 22001 -e echo "$$known" &
           while sleep 2; do
             id=$$(nc -w 5 sync.mesh 22001 </dev/null 2>/dev/null | device_id) || continue
+            touch "/tmp/seen/$$id"
             case $$known in *$$id*) continue ;; esac
             syncthing cli config devices add-json '{ "deviceID": "'$$id'", "addresses": ["tcp://sync.mesh:22000"] }' &&
               syncthing cli config folders files devices add --device-id "$$id" && known="$$known $$id"
@@ -79,11 +80,18 @@ services:
         api() {
           curl -fsS -m 30 --unix-socket /var/syncthing/api.sock -H 'X-API-Key: only-root-reaches-the-socket' "http://localhost/rest/$$1"
         }
+        # Prints a line for each peer that is not connected. One that has not responded for an hour may have been removed; if it is
+        # lost instead, the cluster reports that.
+        offline_peers() {
+          for id in $$(echo "$$connections" | awk -F '"' 'length($$2) == 63 { id = $$2 } /"connected": false/ { print id }'); do
+            find "/tmp/seen/$$id" -mmin -60
+          done
+        }
         # Prints why this copy may differ from the others, or nothing.
         find_lag() {
           [ "$$completion" ] && connections=$$(api system/connections) || { echo 'lag unknown'; return; }
           behind=$$(echo "$$completion" | awk '/"need(Items|Deletes)"/ { sum += $$2 } END { print sum + 0 }')
-          offline=$$(echo "$$connections" | grep -c '"connected": false')
+          offline=$$(offline_peers | wc -l)
           [ "$$behind" = 0 ] || echo "files behind: $$behind"
           [ "$$offline" = 0 ] || echo "peers offline: $$offline"
           echo "$$connections" | grep -q '"connected"' || echo 'no peer found'
@@ -108,6 +116,7 @@ services:
             echo "note: $${note:-$${lag:-up to date}}" | tr '\n' , | sed 's/,$$//; s/,/, /g' >/tmp/note.new && mv /tmp/note.new /tmp/note
           done
         }
+        mkdir -p /tmp/seen
         echo 'note: starting' >/tmp/note
         pair &
         report &

@@ -251,13 +251,13 @@ test('no instance has sent a packet or a DNS query to the internet', async () =>
   }
 });
 
-test('a machine leaves once its copy is released, and the others continue', async () => {
+test('a machine leaves once its copy is released, and the others continue, and forget it after an hour', async () => {
   const { stderr } = await cluster.admin.ctl(['node', 'leave', three.name]);
   assert.match(stderr, /has the data of shared-app\/2, shared-sync\/2\. Release the data/);
   await ctl('volume', 'release', 'shared-app/2', 'shared-sync/2');
   await ctl('node', 'leave', three.name);
   await warning('peers offline: 1');
-  await ctl('rollout', 'restart', 'shared-sync', wait);
+  for (const machine of [one, two]) await inside(machine, 'sync', 'touch -t 200001010000 /tmp/seen/*');
   await meet('left');
   await noWarning();
   assert.match(await ctl('stack', 'status', 'shared'), /^shared-sync +ready +2\/2/m);

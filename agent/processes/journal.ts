@@ -65,7 +65,8 @@ export async function outputOfJournal(source: JournalSource): Promise<Output> {
 
 /**
  * Yields the lines of a unit's journal that a query selects, in batches. With `follow`, it then yields a `live` marker
- * and new lines, until the source is removed. Throws `engine_failed`.
+ * and new lines, until the source is removed. It begins with a `dropped` marker if the journal has deleted the line at
+ * `query.after`. Throws `engine_failed`.
  */
 export async function* readJournal(
   source: JournalSource,
@@ -81,18 +82,21 @@ export async function* readJournal(
   let cursor: string | undefined;
   const since = `--since=@${Math.floor(sinceUs / 1e6)}`;
   const resumeFlags = (): string[] => ['--no-tail', cursor === undefined ? since : `--after-cursor=${cursor}`];
+  const isNew = ({ sequence, us }: Entry): boolean => us >= sinceUs && (us > afterUs || sequence > afterSequence);
+  let expectsKnownLine = afterUs > 0 && afterUs === sinceUs;
   const read = async function* (flags: readonly string[], until: AbortSignal): AsyncGenerator<LogItem[]> {
     for await (const entries of entriesOf(source, flags, until)) {
+      if (expectsKnownLine && entries.every(isNew)) yield [{ dropped: true }];
+      expectsKnownLine = false;
+
       cursor = entries.at(-1)?.cursor;
-      const items = entries
-        .filter(({ sequence, us }) => us >= sinceUs && (us > afterUs || sequence > afterSequence))
-        .flatMap(({ bytes, sequence, us }) =>
-          splitter.push(bytes).map(({ end: _end, ...line }) => ({
-            time: timestamp(Math.floor(us / 1000)),
-            ...line,
-            at: `${us}-${sequence}`,
-          })),
-        );
+      const items = entries.filter(isNew).flatMap(({ bytes, sequence, us }) =>
+        splitter.push(bytes).map(({ end: _end, ...line }) => ({
+          time: timestamp(Math.floor(us / 1000)),
+          ...line,
+          at: `${us}-${sequence}`,
+        })),
+      );
       if (items.length > 0) yield items;
     }
   };
@@ -100,6 +104,9 @@ export async function* readJournal(
   for await (const items of read(tail === undefined ? resumeFlags() : [`--lines=${Math.max(1, tail)}`], signal))
     if (tail !== 0) yield items;
   if (!query.follow) return;
+
+  // A quiet unit may have no line left, although none was missed.
+  expectsKnownLine = false;
   yield [{ live: true }];
   const removed = new AbortController();
   const until = AbortSignal.any([signal, removed.signal]);

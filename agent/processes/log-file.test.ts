@@ -54,6 +54,17 @@ test('the copy of a long file does not get the mode that its process has set', a
   assert.deepEqual([mode & 0o7777, size], [0o600, 17 * 2 ** 20]);
 });
 
+test('a reader since a time learns that lines of that time were deleted, and one since a later time does not', async () => {
+  for (const second of [10, 20]) {
+    write('flood', `${'x'.repeat(2 ** 15)}\n`.repeat(520));
+    utimesSync(join(dir, 'flood.log'), second, second);
+    await files.look('flood');
+  }
+  write('flood', 'last\n');
+  assert.equal(textOf(await read('flood', { sinceMs: 5000 }))[0], 'dropped');
+  assert.deepEqual(textOf(await read('flood', { sinceMs: 25_000 })), ['last']);
+});
+
 test('an empty first line does not confuse a reader that continues after it', async () => {
   write('empty', '\n\nthree\n');
   const [first, second] = await read('empty');

@@ -42,6 +42,8 @@ interface Start {
   at: number;
   /** The first byte belongs to an earlier line. */
   skips: boolean;
+  /** Requested lines before it were deleted. */
+  isAfterGap?: boolean;
 }
 
 interface Chunk {
@@ -119,6 +121,8 @@ export class LogFiles {
       const readLimit = query.follow ? Number.POSITIVE_INFINITY : currentEnd;
       const marks = await this.#mutex.take(name, () => this.#readMarks(name));
       const start = await this.#findStart(source, marks, query, { ino: `${ino}`, now: currentEnd });
+      if (start.isAfterGap) yield [{ dropped: true }];
+
       let { at } = start;
       let splitter = new LineSplitter(at, start.skips);
       const itemsOf = (lines: readonly SplitLine[], writtenMs: number): LogItem[] =>
@@ -170,7 +174,9 @@ export class LogFiles {
     const first = lastOlderMark
       ? { at: lastOlderMark[0] - 1, skips: true }
       : { at: extent.previousSize, skips: extent.previousSize > 0 };
-    if (tail === undefined) return first;
+    // Even the oldest line is from the requested time, so the deleted ones before it were too.
+    const isAfterGap = sinceMs !== undefined && !lastOlderMark && extent.previousSize > 0;
+    if (tail === undefined) return { ...first, isAfterGap };
     // Count newlines backwards from the end, chunk by chunk. No chunk spans the rotated and the current file.
     let remainingLines = tail + 1;
     for (let at = now; at > first.at;) {

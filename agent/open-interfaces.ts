@@ -51,6 +51,8 @@ import { openOwnStore } from './store.ts';
 import { createMeasure, engineDiskOf, storageOf, unusableDisksOf } from '#agent/explain/usage/measure.ts';
 import { measureMtu } from '#agent/nodes/network-paths.ts';
 import { findLowDisks } from '#agent/volumes/low-disks.ts';
+import { findLostBackups } from '#agent/volumes/saved-backups.ts';
+import { findPreviousBindMounts } from '#agent/volumes/used-paths.ts';
 import { UsageMeter } from '#agent/explain/usage/meter.ts';
 import { createKernelMemory } from '#agent/apps/memory/kernel.ts';
 import { startThrashGuard } from '#agent/apps/memory/thrash-guard.ts';
@@ -125,6 +127,8 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     unusableDisks: () => unusableDisksOf(config.data_dir, drivers),
     measureMtu,
     lowDisks: (bindMounts) => findLowDisks(config, [...storageOf(drivers), ...bindMounts]),
+    previousBindMounts: (bindMounts) => findPreviousBindMounts(config.data_dir, bindMounts),
+    lostBackups: () => findLostBackups(config.data_dir),
 
     // Apps and their data.
     engines,

@@ -577,6 +577,8 @@ async function resultOf({ run, session }: Attempt) {
 /** Deletes old snapshots and returns the result. The backup has succeeded even if the target refuses to delete. */
 async function finish(at: Attempt): Promise<Progress> {
   const { all, own, progress } = await resultOf(at);
+  await at.session.watchBackup(own.id);
+
   const { volumes } = at.run.order;
   const earlier = all.filter((snapshot) => snapshot !== own && isFinished(snapshot));
   const forget = sparingLastDumps(at.run.order.forget ?? [], [own, ...earlier].map(toSaved));

@@ -9,6 +9,7 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
 import { noteTarget } from '#agent/volumes/low-disks.ts';
+import { noteBackup } from '#agent/volumes/saved-backups.ts';
 import { openUserNamespace } from '#agent/volumes/user-namespace.ts';
 import { refused } from '#agent/core/policy.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
@@ -200,6 +201,11 @@ export class Session {
     // The node's own full disk must not prevent a backup.
     await succeeds(noteTarget(this.#context.config.data_dir, this.#repository));
     await this.restic.open(purpose);
+  }
+
+  /** Lets the agent check from now on that a directory target still has this backup. Never rejects. */
+  async watchBackup(id: string): Promise<void> {
+    if (!isRemote(this.#repository)) await succeeds(noteBackup(this.#context.config.data_dir, this.#repository, id));
   }
 
   /** Saves these directories as one snapshot. */

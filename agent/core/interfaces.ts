@@ -161,6 +161,10 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   unusableDisks?: () => Promise<UnusableDisk[]>;
   /** Of all disks that the node depends on, with those of these bind mounts. Never rejects. */
   lowDisks?: (bindMounts: readonly string[]) => Promise<LowDisk[]>;
+  /** Notes the current bind mounts, and returns the earlier ones that still have files. Never rejects. */
+  previousBindMounts?: (bindMounts: readonly string[]) => Promise<string[]>;
+  /** Returns the ids of the node's newest backups that their directory target no longer has. Never rejects. */
+  lostBackups?: () => Promise<string[]>;
   /** Learns which volumes are in use. */
   volumes?: Part;
   /** Without it, the agent neither identifies nor checks copies of volumes. */

@@ -1,22 +1,27 @@
 // Notices a disk that is almost full, or to which the agent or an engine can't write, before an action fails on it.
+// Also finds the data that earlier instances have left in bind mounts, and the backups that a directory has lost.
 // Guarantees: a disk that hangs delays no pass.
 import { sameJson } from '#model/core/json.ts';
-import { dataVolumes } from '#model/volumes/mounts.ts';
+import { dataVolumes, runOfSlot } from '#model/volumes/mounts.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 
 const everyMs = 10_000;
+/** A backup target may be on a file server. */
+const backupsEveryMs = 300_000;
 
-type DiskWatchOptions = Pick<AgentInterfaces, 'clock' | 'lowDisks' | 'unusableDisks'> & { onChange: () => void };
-type DiskView = Required<Pick<NodeSnapshot, 'lowDisks' | 'unusableDisks'>>;
+type Finding = 'lostBackups' | 'lowDisks' | 'previousBindMounts' | 'unusableDisks';
+type DiskWatchOptions = Pick<AgentInterfaces, 'clock' | Finding> & { onChange: () => void };
+type DiskView = Required<Pick<NodeSnapshot, Finding>>;
 
 export class DiskWatch implements Part {
   readonly #options: DiskWatchOptions;
   readonly #closing = new AbortController();
-  readonly #view: DiskView = { lowDisks: [], unusableDisks: [] };
-  #assignments: NodeSnapshot['assignments'] = [];
+  readonly #view: DiskView = { lostBackups: [], lowDisks: [], previousBindMounts: [], unusableDisks: [] };
+  /** Undefined before the first pass. */
+  #assignments: NodeSnapshot['assignments'] | undefined;
 
   constructor(options: DiskWatchOptions) {
     this.#options = options;
@@ -24,10 +29,13 @@ export class DiskWatch implements Part {
 
   /** Starts to poll the disks, and reports each change. */
   start(): void {
-    const { lowDisks, unusableDisks } = this.#options;
+    const { lostBackups, lowDisks, previousBindMounts, unusableDisks } = this.#options;
     // Apart, so that a backup target on a hung file server hides no unusable disk.
     if (unusableDisks) this.#poll('unusableDisks', unusableDisks);
     if (lowDisks) this.#poll('lowDisks', () => lowDisks(this.#bindMounts()));
+    if (lostBackups) this.#poll('lostBackups', lostBackups, backupsEveryMs);
+    if (previousBindMounts)
+      this.#poll('previousBindMounts', async () => (this.#assignments ? previousBindMounts(this.#bindMounts()) : []));
   }
 
   follow({ snapshot }: PassResult): void {
@@ -44,11 +52,12 @@ export class DiskWatch implements Part {
 
   /** Returns the paths of the machine to which apps write. */
   #bindMounts(): string[] {
-    const sources = this.#assignments.flatMap(({ run }) => dataVolumes(run)).map(({ source }) => source);
+    const runs = (this.#assignments ?? []).map(({ run, slot }) => runOfSlot(run, slot));
+    const sources = runs.flatMap(dataVolumes).map(({ source }) => source);
     return [...new Set(sources.filter((source) => source.startsWith('/')))].sort();
   }
 
-  #poll<Field extends keyof DiskView>(field: Field, find: () => Promise<DiskView[Field]>): void {
+  #poll<Field extends keyof DiskView>(field: Field, find: () => Promise<DiskView[Field]>, pauseMs = everyMs): void {
     const { clock, onChange } = this.#options;
     const { signal } = this.#closing;
     keepRunning(clock, signal, 'disks', async () => {
@@ -56,7 +65,7 @@ export class DiskWatch implements Part {
         const previous = this.#view[field];
         this.#view[field] = await find();
         if (!sameJson(previous, this.#view[field])) onChange();
-        await clock.sleep(everyMs, signal);
+        await clock.sleep(pauseMs, signal);
       }
     });
   }

@@ -135,6 +135,21 @@ test('a schedule starts the next backup', async () => {
   await backupsOf('shop-web', ({ snapshots }) => snapshots.length > 1);
 });
 
+test('a directory that loses its files is a problem before the next backup, until they are back', async () => {
+  await backupsOf('shop-db', isReadable);
+  const isReported = async (): Promise<boolean> =>
+    /the target local no longer has \w+, the newest backup of shop-db\/0/.test(
+      await sh('photoncloud-ctl problems || true'),
+    );
+  assert.equal(await isReported(), false);
+
+  // An agent checks at its start, and then only every five minutes.
+  await sh('mv /srv/backups /srv/unmounted; mkdir /srv/backups; systemctl restart photoncloud-agent');
+  await waitFor('the problem', isReported);
+  await sh('rmdir /srv/backups; mv /srv/unmounted /srv/backups; systemctl restart photoncloud-agent');
+  await waitFor('the end of the problem', async () => !(await isReported()));
+});
+
 test('a backup that fails its verification is a problem, and sends an alert', async () => {
   await receiveAlerts(cluster.first);
   const { repository } = await backupsOf('shop-db', isReadable);

@@ -207,22 +207,44 @@ test('after a restore from before a move, problems names the newer copy, and its
   const [to, toId] = (await running(worker, 'notes')) === '' ? [worker, 'worker'] : [late, 'late'];
   const inNotes = (command: string) =>
     to.run(`docker exec $(docker ps -q --filter name=notes --filter volume=notes) sh -c '${command}'`);
+  const [from, fromId] = to === worker ? [late, 'late'] : [worker, 'worker'];
+  const album = (constraints: string[]): string => {
+    const run = { image: busyboxImage, volumes: [{ source: '/srv/album', target: '/data' }] };
+    return JSON.stringify({ kind: 'Service', ...serviceOf('album', { placement: { constraints } }, run) });
+  };
+  await from.must('mkdir /srv/album; echo older >/srv/album/file');
+  for (const constraint of [`node.id==${fromId}`, 'zone!=c'])
+    await ctl('apply -f - --allow-host-access --wait', album([constraint]));
   await ctl('cluster backup /tmp/stale.age');
+  await ctl(`volume move album --to ${toId} --with-paths`);
+  await waitFor(
+    'the note of the path',
+    async () => (await to.run('grep -q /srv/album /var/lib/photoncloud/state/used-paths.json')).code === 0,
+  );
+  await to.must('echo newer >/srv/album/file');
   await ctl(`volume move notes --to ${toId}`);
   await waitFor('the moved app', async () => (await inNotes('echo newer >/data/file')).code === 0);
   await spare.must('systemctl stop photoncloud-chainfire; rm -r /var/lib/photoncloud-store');
   await spare.must('photoncloud-ctl install --restore /tmp/stale.age --recovery-key-file /root/key');
   assert.match(await ctl('cluster reconnect --ssh-user root'), /stays frozen.*Next:.*confirm-restore.*problems/s);
   await ctl('cluster confirm-restore');
-  const command = await waitFor('the advice', async () => {
-    const { stdout } = await spare.run('photoncloud-ctl problems -o json', { user });
-    return /photoncloud-ctl (volume bind notes\/0 [^;"]*)/.exec(stdout)?.[1];
-  });
+  const adviceOn = (service: string): Promise<string> =>
+    waitFor(`the advice on ${service}`, async () => {
+      const { stdout } = await spare.run('photoncloud-ctl problems -o json', { user });
+      return new RegExp(`photoncloud-ctl (volume bind ${service}/0 [^;"]*)`).exec(stdout)?.[1];
+    });
+  const command = await adviceOn('notes');
   assert.equal(command, `volume bind notes/0 ${toId}`);
   await waitFor('the unknown instance to stop', async () => (await running(to, 'notes')) === '');
   await ctl(command);
   await waitFor('the newer data', async () => (await inNotes('cat /data/file')).stdout === 'newer\n');
   await ctl('scale notes=0 --wait');
+
+  assert.equal(await adviceOn('album'), `volume bind album/0 ${toId}`);
+  await ctl(`volume bind album/0 ${toId}`);
+  const readAlbum = 'docker exec $(docker ps -q --filter name=album) cat /data/file';
+  await waitFor('the newer bind mount', async () => (await to.run(readAlbum)).stdout === 'newer\n');
+  await ctl('scale album=0 --wait');
 });
 
 test('the backup of a cluster on etcd is restored at the same address with the embedded store, and the remaining members stop', async () => {

@@ -167,7 +167,10 @@ test('after a restore of the cluster, backup list says that it may be incomplete
       snapshots,
     });
     assert.equal(await ctl(context, 'backup', 'list', 'notes'), 0);
-    assert.equal(/^notes\/0: the target may have newer backups than these/m.test(context.printed.err), at === before);
+    assert.equal(
+      /^notes\/0: the target far may have newer backups than these/m.test(context.printed.err),
+      at === before,
+    );
   }
 
   const later = { id: 'f0f0f0f0', at: '2026-12-01T12:00:00Z', content: 'files' };
@@ -177,11 +180,16 @@ test('after a restore of the cluster, backup list says that it may be incomplete
     saved_at: before,
     snapshots: [{ id: '4bba301e', target: 'far', at: before }],
     previous_repository: 'demo-00000000/_/notes/0',
-    later_snapshots: { target: 'far', found_at: after, snapshots: [later] },
+    later_snapshots: [{ target: 'far', found_at: after, snapshots: [later] }],
   });
   context.printed.err = '';
   assert.equal(await ctl(context, 'backup', 'list', 'notes'), 0);
   assert.match(context.printed.out, /^f0f0f0f0 .* 2026-12-01T12:00:00Z \(unconfirmed\)/m);
   assert.doesNotMatch(context.printed.err, /may have newer/);
   await assert.rejects(ctl(context, 'backup', 'restore', 'notes'), /from 2026-12-01T12:00:00Z, unconfirmed/);
+
+  const storage = { type: 'directory', location: '/other' };
+  await putAs(context, keyOf('demo', 'backup-target', 'other'), { name: 'other', storage, created_at: before });
+  assert.equal(await ctl(context, 'backup', 'list', 'notes'), 0);
+  assert.match(context.printed.err, /the target other may have newer/);
 });

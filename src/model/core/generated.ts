@@ -319,6 +319,20 @@ export type Pools = {
  */
 export type MarkedVolumes = string[];
 /**
+ * Paths of the machine that an instance has mounted for writing, that none mounts now, and that still have files.
+ *
+ * @maxItems 256
+ *
+ * Items: A path.
+ */
+export type PreviousBindMounts = string[];
+/**
+ * The ids of the node's newest backups of volumes that their directory target no longer has.
+ *
+ * @maxItems 256
+ */
+export type LostNodeBackups = SnapshotId[];
+/**
  * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive` and `revert`: `prepare`, then `commit` or `abort`. `outdate`: `mark`, `delete`, or `commit`, which sets the copies aside. `backup`: none; with a stop `prepare`, `final`, `delete`. `restore`: `prepare`, then `commit` or `abort`. `pause`: `copy`, `prepare`, then `pause` and `capture`, or `final` for a whole pause on one node, then `resume`.
  */
 export type OrderStep =
@@ -2114,6 +2128,10 @@ export interface Backup {
   previous_repository?: RepositoryPath;
   /**
    * After a restore of the cluster, until the next backup: the backups in `previous_repository` that are later than the recorded ones. Only a node has reported them, so nothing restores one by itself.
+   *
+   * @maxItems 32
+   *
+   * Items: The listing of one target.
    */
   later_snapshots?: {
     target: DnsLabel;
@@ -2124,7 +2142,7 @@ export interface Backup {
      * @maxItems 200
      */
     snapshots: SavedSnapshot[];
-  };
+  }[];
   /**
    * Since when the slot needs backups.
    */
@@ -5413,6 +5431,8 @@ export interface NodeReport {
   images?: string[];
   pools?: Pools;
   marked_volumes?: MarkedVolumes;
+  previous_bind_mounts?: PreviousBindMounts;
+  lost_backups?: LostNodeBackups;
   /**
    * Named volumes that the agent has created, or is about to; absent if they are unknown, or too many.
    *
@@ -5834,6 +5854,8 @@ export interface Node {
   images?: string[];
   pools?: Pools;
   marked_volumes?: MarkedVolumes;
+  previous_bind_mounts?: PreviousBindMounts;
+  lost_backups?: LostNodeBackups;
   /**
    * Named volumes that its agent has created, as it reports.
    *

@@ -36,6 +36,10 @@ export function pathsOf(dataDir: string) {
     blockedNodes: `${dataDir}/state/blocked-nodes.json`,
     /** A file for each directory target that the node has written to, with its location. */
     backupTargets: `${dataDir}/state/backup-targets`,
+    /** One file for each repository in a directory target, with the newest backup that the node has saved there. */
+    savedBackups: `${dataDir}/state/saved-backups`,
+    /** The paths of the machine that instances have mounted for writing. */
+    usedPaths: `${dataDir}/state/used-paths.json`,
     takenOver: `${dataDir}/state/taken-over.json`,
     secondWriters: `${dataDir}/state/second-writers.json`,
     /** What the agent last wrote to each file of `meshConfig`, as `SERVICE.json`. */

@@ -16,7 +16,7 @@ import { completeName } from '#ops/store/short-names.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { agesOf, type BackupAges, backupFindings, mayLackBackups } from '#plan/backups/findings.ts';
-import { laterSnapshotsOf } from '#plan/backups/inherited.ts';
+import { laterSnapshotsOf, unlistedTargets } from '#plan/backups/inherited.ts';
 import { listedIn } from '#plan/backups/damage.ts';
 import { repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
@@ -24,7 +24,7 @@ import { backupSettingsOf } from '#plan/backups/settings.ts';
 export interface ListedBackups extends Backup, BackupAges {
   /** Failed and overdue attempts, in words. */
   problems: string[];
-  /** After a restore of the cluster, until a node has listed the target: a warning that `snapshots` may lack the newest backups. */
+  /** After a restore of the cluster, until a node has listed each target: a warning that `snapshots` may lack the newest backups. */
   incomplete?: string;
 }
 
@@ -62,15 +62,19 @@ export async function listBackups(
       : new PhotonError('not_found', `there are no backups of ${slots}`, {
           next: advise`To make one: ${commandFor('runBackup', { slots })}`,
         });
-  const incomplete = `the target may have newer backups than these, because the cluster was restored from its backup of ${meta?.restore?.backup_at}. They are added once a node has listed the target, at the latest after the next backup. Until then, backup restore without an ID takes the newest one in the target`;
+  const targets = (await readRecords(context, 'backup-target')).map(({ name }) => name);
   const nowMs = context.clock.now();
-  return records.map((record) => ({
-    ...record,
-    snapshots: [...laterSnapshotsOf(record), ...record.snapshots],
-    ...agesOf([record]),
-    problems: backupFindings(record, nowMs).map(({ message }) => message),
-    ...(mayLackBackups(meta, record) && !record.later_snapshots && { incomplete }),
-  }));
+  return records.map((record) => {
+    const unlisted = mayLackBackups(meta, record) ? unlistedTargets(record, targets) : [];
+    const incomplete = `the target ${unlisted.join(' or ')} may have newer backups than these, because the cluster was restored from its backup of ${meta?.restore?.backup_at}. They are added once a node has listed the target, at the latest after the next backup there. Until then, backup restore with --target and without an ID takes the newest one in that target`;
+    return {
+      ...record,
+      snapshots: [...laterSnapshotsOf(record), ...record.snapshots],
+      ...agesOf([record]),
+      problems: backupFindings(record, nowMs).map(({ message }) => message),
+      ...(unlisted.length > 0 && { incomplete }),
+    };
+  });
 }
 
 export interface BackupAccess {

@@ -60,7 +60,12 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
  */
 export async function* deleteStack(
   context: SecretsContext | (SecretsContext & AgentsContext),
-  { confirm, force = false, purge = false, stack }: { stack: string; confirm?: boolean; purge?: boolean; force?: boolean },
+  {
+    confirm,
+    force = false,
+    purge = false,
+    stack,
+  }: { stack: string; confirm?: boolean; purge?: boolean; force?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
   if (force && !purge) throw new PhotonError('invalid_argument', '--force needs --purge');
   const record = await readRecord(context, 'stack', [stack]);
@@ -92,7 +97,13 @@ export async function* deleteStack(
   // The stack is read again, as a deployment may have written further records until now.
   const present = await follow(readStack(context, stack), () => undefined);
   const secrets = await secretNames(context, stack);
-  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets, options);
+  const records = yield* deleteWithSecrets(
+    context,
+    stack,
+    [...present.services, ...present.policies],
+    secrets,
+    options,
+  );
   const deletesHistory = isComplete(records) && data.length === 0;
   // Without its record, the next deployment would get the original's secrets, and no confinement.
   if (deletesHistory && record?.clone) await deleteServiceSecrets(context, stack);

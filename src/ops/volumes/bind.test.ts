@@ -12,6 +12,8 @@ import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluste
 import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
 import { readExisting } from '#ops/store/read.ts';
 import { askProblems, askWhy } from '#plan/explain/testing/ask.ts';
+import { workloadOfService } from '#plan/grants/grants.ts';
+import { nothingReserved } from '#plan/grants/reserved.ts';
 import { bindVolume } from './bind.ts';
 
 const at = '2026-01-01T00:00:00Z';
@@ -98,6 +100,31 @@ test('the copy on another node is named before a restore, and only a bind starts
         { node_id: 'n1', desired: 'running', copies: { data: 'any' } },
       ]);
   }
+});
+
+test('a bind mount that another node reports with files is named before a restore, and can be bound', async () => {
+  const services = ['db', 'cron'].map((name) => withData(name, {}, ['/srv/data']));
+  const cluster = new RestoringCluster([], 1);
+  for (const service of services) {
+    cluster.grant(service.name, ...workloadOfService(service, nothingReserved).access);
+    cluster.put('service', service);
+  }
+  cluster.wait(60);
+  for (const id of ['n1', 'n2']) cluster.addNode(id);
+  const meta = cluster.tables.meta?.record ?? assert.fail();
+  cluster.put('cluster', { ...meta, restore: { backup_at: at, restored_at: at, confirmed: true } });
+  for (const { name } of services) {
+    const record = cluster.tables.volumes.get(name)?.get('0')?.record ?? assert.fail();
+    cluster.put('volume', { ...record, copies: { '/srv/data': 'first' } }, name, '0');
+  }
+  change(cluster, 'n1', { previous_bind_mounts: ['/srv/data'] });
+  lose(cluster);
+
+  for (const advice of adviceIn(cluster))
+    assert.match(advice, /^first check .* node n1 reports \/srv\/data.* volume bind db\/0 n1 --machine-is-off; other/m);
+  await assert.rejects(bind(cluster, 'n2', true), /reports no copy/);
+  await bind(cluster, 'n1', true);
+  assert.partialDeepStrictEqual(cluster.assignments('db'), [{ node_id: 'n1', copies: { '/srv/data': 'any' } }]);
 });
 
 test('a copy that the record of its node names is refused if the agent finds it missing or empty', async () => {

@@ -126,7 +126,9 @@ async function checkData(
 async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Promise<Bound> {
   const { tables } = (await readSnapshot(context)).snapshot;
   const { adopted, records } = recordsToAdopt(tables, slot, binding);
-  const { empty, warnings } = await checkData(context, binding, adopted);
+  // A node reports a bind mount only while it has files.
+  const named = adopted.filter((source) => !source.startsWith('/'));
+  const { empty, warnings } = await checkData(context, binding, named);
   // An app may leave one of several volumes empty, but not that of its database.
   if (
     empty.length === adopted.length ||
@@ -205,7 +207,7 @@ function recordsToAdopt(
   const adopted = target ? adoptableOn(facts, slotVolume, target) : [];
   if (adopted.length === 0 || group.records.some(({ record }) => conflictsOnTarget(record)))
     throw refusal(
-      `node ${node} reports no copy of all its named volumes that is unmarked and of no other replica`,
+      `node ${node} reports no copy of its volumes that is unmarked and of no other replica`,
       advise`See the copies: ${commandFor('listVolumes')}`,
     );
   if (unusableReason === 'silent' && !machineIsOff)

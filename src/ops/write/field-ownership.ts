@@ -85,6 +85,8 @@ const owners: {
     images: 'agent',
     pools: 'agent',
     marked_volumes: 'agent',
+    previous_bind_mounts: 'agent',
+    lost_backups: 'agent',
     volumes: 'agent',
     unrecorded_volumes: 'controller',
     volumes_epoch: 'agent',

@@ -306,6 +306,7 @@ function isOwn(scope: StackScope): (record: { service: string }) => boolean {
  */
 function redactNode(scope: StackScope, node: t.Node): t.Node {
   const { caddy, images, local_names: names, reboot, streams, unrecorded_volumes: unrecorded, volumes } = node;
+  const paths = node.previous_bind_mounts;
   const used = new Set(scope.services().map(({ run }) => run?.image));
   return {
     ...node,
@@ -326,6 +327,7 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
     }),
     ...(volumes && { volumes: volumes.filter((name) => scope.hasVolume(name)) }),
     ...(node.marked_volumes && { marked_volumes: node.marked_volumes.filter((name) => scope.hasVolume(name)) }),
+    ...(paths && { previous_bind_mounts: paths.filter((path) => scope.hasVolume(path)) }),
     ...(unrecorded && { unrecorded_volumes: unrecorded.filter((name) => scope.hasVolume(name)) }),
   };
 }

@@ -1,6 +1,7 @@
 // Keeps the backups from before a restore of the cluster apart from its own (ADR 52). Pure.
 // Guarantees: each inherited backup names its repository, so no retention counts or deletes it.
 import type { Backup, ClusterMeta } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
 import { type Catalog, distinctPlaces, isAt, listedIn, type Place, placeOf, withWork } from './damage.ts';
 import { isInherited, previousPathsOf, repositoryPathOf } from './repository.ts';
 
@@ -14,26 +15,45 @@ export const isOwnAt = (place: Partial<Place>, target: string | undefined): bool
 /**
  * Returns a slot's backup record after a restore of the cluster. New backups go to a repository of the restored
  * cluster, each existing backup notes its old repository, and a pending deletion of old backups is dropped. A node
- * lists the old repository, which may have later backups.
+ * lists the old repository at each of the `targets`, because any of them may have later backups.
  */
 export function withOwnRepository(
   meta: ClusterMeta,
   { later_snapshots: _later, prune: _prune, ...record }: Backup,
+  targets: readonly string[],
   nowMs: number,
 ): Backup {
-  const inherited = {
+  const inherited: Backup = {
     ...record,
     repository: repositoryPathOf(meta, record),
     previous_repository: record.previous_repository ?? record.repository,
     snapshots: record.snapshots.map((snapshot) => ({ repository: record.repository, ...snapshot })),
   };
-  const [newest] = record.snapshots;
   // After two restores without a backup between them, the later backups may be in several repositories.
-  if (!newest || record.previous_repository !== undefined) return inherited;
-  return withWork(inherited, 'list', { target: newest.target, repository: record.repository }, nowMs);
+  if (record.snapshots.length === 0 || record.previous_repository !== undefined) return inherited;
+  return withListings(inherited, targets, [record.repository], nowMs);
 }
 
-/** Returns the backups that a node has found after a restore of the cluster, and that are later than the recorded ones. */
+/** Returns the record with a listing of each of the repositories at each of the targets. */
+function withListings(
+  record: Backup,
+  targets: readonly string[],
+  repositories: readonly string[],
+  nowMs: number,
+): Backup {
+  const places = targets.flatMap((target) => repositories.map((repository) => ({ target, repository })));
+  return places.reduce((next, place) => withWork(next, 'list', place, nowMs), record);
+}
+
+/** Returns the `targets` that no node has listed for a slot since the restore of the cluster. */
+export function unlistedTargets({ later_snapshots: later = [] }: Backup, targets: readonly string[]): string[] {
+  return targets.filter((name) => !later.some(({ target }) => target === name));
+}
+
+/**
+ * Returns the backups that a node has found after a restore of the cluster, and that are later than the recorded ones,
+ * the newest first.
+ */
 export function laterSnapshotsOf({
   later_snapshots: later,
   previous_repository: repository,
@@ -41,25 +61,28 @@ export function laterSnapshotsOf({
 }: Backup): Backup['snapshots'] {
   // They are deleted with the recorded ones.
   if (!later || repository === undefined || recorded.length === 0) return [];
-  const { found_at, snapshots, target } = later;
-  return snapshots.map((snapshot) => ({ ...snapshot, target, repository, found_at }));
+  return later
+    .flatMap(({ found_at, snapshots, target }) =>
+      snapshots.map((snapshot) => ({ ...snapshot, target, repository, found_at })),
+    )
+    .sort((a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0));
 }
 
 /**
  * Returns the record after a backup to `target`. After the first backup of a restored cluster (`previous_repository` is
- * still set), it schedules a listing of each earlier repository, which may have backups that the record lacks.
+ * still set), it schedules a listing of each earlier repository, which may have backups that the record lacks: at
+ * `target`, and at each other target that is known to have backups of the slot.
  */
 export function withInheritedListed(
   meta: ClusterMeta | undefined,
-  { later_snapshots: _later, previous_repository: previous, ...record }: Backup,
+  { later_snapshots: later = [], previous_repository: previous, ...record }: Backup,
   target: string,
   nowMs: number,
 ): Backup {
   if (previous === undefined) return record;
-  return [previous, ...previousPathsOf(meta, record)].reduce(
-    (next: Backup, repository) => withWork(next, 'list', { target, repository }, nowMs),
-    record,
-  );
+  const known = [...record.snapshots, ...later.filter(({ snapshots }) => snapshots.length > 0)];
+  const targets = [...new Set([target, ...known.map((backup) => backup.target)])];
+  return withListings(record, targets, [previous, ...previousPathsOf(meta, record)], nowMs);
 }
 
 /** Returns the repositories with the inherited backups of a record. */

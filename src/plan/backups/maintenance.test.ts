@@ -9,7 +9,8 @@ import { dueMsOf, unchecked, withWork } from './damage.ts';
 import { expiriesOf, withDeletion } from './expired.ts';
 import { agesOf, backupFindings } from './findings.ts';
 import { askProblems } from '#plan/explain/testing/ask.ts';
-import { laterSnapshotsOf, withoutPlace } from './inherited.ts';
+import { choosePart } from '#plan/moves/restore-request.ts';
+import { laterSnapshotsOf, unlistedTargets, withoutPlace } from './inherited.ts';
 import { foldersAfterRestore } from './repository.ts';
 
 const remote: BackupStorage = { type: 's3', location: 'https://s3.example/b' };
@@ -257,6 +258,22 @@ test('a backup that a controller has missed at its target is a critical problem,
   assert.deepEqual(severities(), []);
 });
 
+test('a backup that its node has missed in a directory is a critical problem, and no other node can claim that', () => {
+  const cluster = new Cluster(directory);
+  cluster.addNode('n1');
+  for (const [id, expected] of [
+    ['n1', []],
+    ['n0', ['critical']],
+  ] as const) {
+    cluster.put('node', { ...(cluster.node(id) ?? assert.fail()), lost_backups: [first] });
+    const lost = askProblems(cluster).filter(({ reason }) => reason === 'backup_lost');
+    assert.deepEqual(
+      lost.map(({ severity }) => severity),
+      expected,
+    );
+  }
+});
+
 test('a restored cluster lists the later backups at once, and takes none of them for its newest', () => {
   const cluster = new Cluster();
   cluster.restoreCluster('aaaaaaaa', {}, { endsListing: false });
@@ -272,6 +289,44 @@ test('a restored cluster lists the later backups at once, and takes none of them
   cluster.wait(dayS);
   cluster.save('00000001');
   assert.deepEqual(laterSnapshotsOf(cluster.record), []);
+});
+
+test('a restored cluster lists each target, and an operator restores the newest backup of any', () => {
+  const cluster = new Cluster();
+  const targets = ['far', 'other', 'unused'];
+  for (const name of targets.slice(1))
+    cluster.put('backup-target', { name, storage: remote, created_at: timestamp(1000) }, name);
+  cluster.restoreCluster('aaaaaaaa', {}, { endsListing: false });
+
+  const laterBy = (id: string, ageMs: number) => ({
+    id,
+    at: timestamp(cluster.nowMs - ageMs),
+    content: 'files' as const,
+  });
+  cluster.report({ damaged: [], snapshots: [laterBy('f0f0f0f0', 5000)] });
+  assert.deepEqual(unlistedTargets(cluster.record, targets), ['other', 'unused']);
+  cluster.report({ damaged: [], snapshots: [laterBy('0a0a0a0a', 1000)] });
+  cluster.report({ damaged: [] });
+  assert.deepEqual(unlistedTargets(cluster.record, targets), []);
+  assert.deepEqual(
+    laterSnapshotsOf(cluster.record).map(({ id, target }) => `${target} ${id}`),
+    ['other 0a0a0a0a', 'far f0f0f0f0'],
+  );
+
+  const service = cluster.tables.services.get('db')?.record ?? assert.fail();
+  const subject = { hasSavedSource: true, isRequested: true, service, slot: 0, sources: ['data'] };
+  for (const [trigger, target] of [
+    ['operator', 'other'],
+    ['recover', 'far'],
+  ] as const)
+    assert.partialDeepStrictEqual(choosePart(cluster.tables, { service: 'db', slot: 0, trigger }, subject), { target });
+
+  cluster.wait(dayS);
+  cluster.save('00000001');
+  assert.deepEqual(
+    cluster.record.maintenance?.map(({ target }) => target),
+    ['far', 'other'],
+  );
 });
 
 test('a listing that finds no backup at all does not show that there are no later ones', () => {

@@ -32,7 +32,7 @@ import { whyReadOnly } from './settings.ts';
 import { isMoving } from './slot-data.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
-/** `snapshots`: after `list`. */
+/** `snapshots`: after `list`, unless the node may not have seen the repository. */
 type Success = Maintained & { snapshots?: SavedSnapshot[] };
 type Result = Success | MaintenanceFailure;
 
@@ -199,7 +199,7 @@ function requestWork(dueWork: DueWork, target: BackupTarget): Result | undefined
 /** Has a live node do maintenance work: writes its order, and returns its result. Undefined while that is pending. */
 function requestFromNode(
   { context, entry, id, work }: DueWork,
-  fields: Pick<VolumeOrder, 'maintenance' | 'repository'>,
+  fields: Required<Pick<VolumeOrder, 'maintenance' | 'repository'>>,
 ): Result | undefined {
   const { tables } = context.snapshot;
   const node = nodesOf(tables, entry.record, work).find((node) => context.nodes.get(node).health === 'alive');
@@ -223,7 +223,9 @@ function requestFromNode(
 
   const { damaged, deleted = [], problem, snapshots = [], state = 'running' } = order.status ?? {};
   if (state === 'running') return undefined;
-  if (state === 'done' && damaged) return { damaged, deleted, snapshots };
+  // A directory without backups may be another one, or not mounted yet.
+  const isSeen = snapshots.length > 0 || isRemote(fields.repository);
+  if (state === 'done' && damaged) return { damaged, deleted, ...(isSeen && { snapshots }) };
   const { is_damaged: isDamaged, is_index_stale: isIndexStale } = order.status ?? {};
   return { problem: problem ?? 'the agent reported no result', isDamaged, isIndexStale };
 }
@@ -238,9 +240,9 @@ function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number
   if (work.work === 'delete_inherited') return withoutPlace(record, work);
   if (work.work === 'delete_expired') return 'snapshots' in record ? withoutExpired(record, work) : record;
   if (work.work === 'list') {
-    if (!('snapshots' in record)) return record;
+    if (!('snapshots' in record) || !result.snapshots) return record;
     const add = record.previous_repository === undefined ? withFound : withLater;
-    return add(record, work, result.snapshots ?? [], nowMs);
+    return add(record, work, result.snapshots, nowMs);
   }
 
   const { repository, target } = work;
@@ -272,8 +274,8 @@ function archiveWithout(record: Archive, deleted: readonly string[]): Archive {
 
 /** Notes the listed snapshots that are later than the recorded ones. Among those, a forged one would pass for the newest. */
 function withLater(record: Backup, { target }: Work, listed: readonly SavedSnapshot[], nowMs: number): Backup {
-  // The repository had backups, so this node does not see it: its directory may be another one, or not mounted yet.
-  if (listed.length === 0) return record;
+  // The repository had backups, so this node does not see it.
+  if (listed.length === 0 && record.snapshots.some((snapshot) => snapshot.target === target)) return record;
 
   const timeOf = ({ at }: { at: string }): number => parseTimestamp(at) ?? 0;
   const recordedMs = Math.max(0, ...record.snapshots.map(timeOf));
@@ -281,7 +283,8 @@ function withLater(record: Backup, { target }: Work, listed: readonly SavedSnaps
     .filter((snapshot) => timeOf(snapshot) > recordedMs && !record.snapshots.some(({ id }) => id === snapshot.id))
     .toSorted((a, b) => timeOf(b) - timeOf(a))
     .slice(0, maxListed);
-  return { ...record, later_snapshots: { target, found_at: timestamp(nowMs), snapshots } };
+  const others = record.later_snapshots?.filter((listing) => listing.target !== target) ?? [];
+  return { ...record, later_snapshots: [...others, { target, found_at: timestamp(nowMs), snapshots }] };
 }
 
 /**

@@ -61,6 +61,7 @@ export function planBackups(context: PlanContext): void {
   const { tables } = context.snapshot;
   const canSchedule = hasKnownTargets(tables);
   const subjects = slotsToBackUp(context);
+  const targets = [...tables.backupTargets.keys()].sort();
 
   const entries = entriesOf(tables.backups).sort(byKey);
   const busyLanes = new Set(entries.flatMap(({ record }) => busyLanesOf(record)));
@@ -75,7 +76,12 @@ export function planBackups(context: PlanContext): void {
     const { record } = entry;
     if (record.running) advanceAttempt(context, entry, record.running);
     else if (tables.meta && isInherited(tables.meta.record, record.repository))
-      planRecord(context, entry.key, entry, withOwnRepository(tables.meta.record, record, context.snapshot.nowMs));
+      planRecord(
+        context,
+        entry.key,
+        entry,
+        withOwnRepository(tables.meta.record, record, targets, context.snapshot.nowMs),
+      );
     else if (!record.prune && isNoLongerBackedUp(entry)) planRecord(context, entry.key, entry, withoutSchedule(record));
   }
 

@@ -8,6 +8,7 @@ import { restoreCommand } from '#model/core/commands.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { archivesOf, pointAfterDump, unsearchedArchivesOf } from '#plan/backups/archives.ts';
+import { laterSnapshotsOf } from '#plan/backups/inherited.ts';
 import { backupSettingsOf, coverageOf, isSingleFile } from '#plan/backups/settings.ts';
 import { usedSourcesOf } from '#plan/backups/slot-data.ts';
 import { whyNotEmpty } from '#plan/backups/unsaved.ts';
@@ -488,7 +489,10 @@ export function choosePart(
   const id = { service: service.name, slot };
   const chosen = chosenFor(request, id);
   const named = chosen?.snapshot ?? (isRequested ? request.snapshot : undefined);
-  const recorded = backupOf(tables, id)?.snapshots.find((candidate) =>
+  const record = backupOf(tables, id);
+  // Only a node has reported these, so they count only if an operator sees the choice.
+  const later = record && request.trigger === 'operator' && !request.needs_all ? laterSnapshotsOf(record) : [];
+  const recorded = [...later, ...(record?.snapshots ?? [])].find((candidate) =>
     named ? named.startsWith(candidate.id) : !isLater(candidate.at, request.at),
   );
 

@@ -58,12 +58,14 @@ export function conflictsOn({ liveNodes, volumes }: DataFacts, { sources }: Volu
 
 /**
  * Returns the volumes that a slot could adopt on a node, which reports copies that no record names. Another node must
- * have all named volumes of the slot, without a conflict. On the slot's own node, these are the volumes that its
- * instance reports as missing, because the copy there has another identity.
+ * have all named volumes of the slot, without a conflict; of its bind mounts, only those with files are reported. On the
+ * slot's own node, these are the volumes that its instance reports as missing, because the copy there has another
+ * identity.
  */
 export function adoptableOn(facts: DataFacts, record: Volume, node: Node): string[] {
+  const reported = [...(node.volumes ?? []), ...(node.previous_bind_mounts ?? [])];
   const unmarkedCopies = record.sources.filter(
-    (source) => node.volumes?.includes(source) && !node.marked_volumes?.includes(source),
+    (source) => reported.includes(source) && !node.marked_volumes?.includes(source),
   );
   // The slot leaves all its data behind, so a part of its named volumes is no copy.
   const isWhole = record.sources.every((source) => source.startsWith('/') || unmarkedCopies.includes(source));

@@ -738,6 +738,8 @@ export function nodeReport(
     os_update: facts.osUpdate,
     ...facts.volumes,
     ...reportedMarks(snapshot),
+    previous_bind_mounts: unlessEmpty(snapshot.previousBindMounts?.slice()),
+    lost_backups: unlessEmpty(snapshot.lostBackups?.slice()),
     pools: unlessEmpty(facts.pools),
     trusted_cas: trustedHere(snapshot) ?? before.trusted_cas,
     images: unlessEmpty(facts.images?.slice()),

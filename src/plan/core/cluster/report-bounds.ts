@@ -12,6 +12,7 @@ const maxBytes = {
   policy: 16_384,
   pools: 4096,
   marked: 16_384,
+  paths: 16_384,
   conditions: 16_384,
   details: 8192,
   copies: 8192,
@@ -31,6 +32,7 @@ export function boundedNodeReport({
   marked_volumes: marked,
   policy,
   pools,
+  previous_bind_mounts: paths,
   ...rest
 }: NodeReport): NodeReport {
   const bySize = (conditions ?? [])
@@ -50,6 +52,7 @@ export function boundedNodeReport({
     ...(policy && sizeOf(policy) <= maxBytes.policy && { policy }),
     ...(pools && sizeOf(pools) <= maxBytes.pools && { pools }),
     ...(marked && sizeOf(marked) <= maxBytes.marked && { marked_volumes: marked }),
+    ...(paths && sizeOf(paths) <= maxBytes.paths && { previous_bind_mounts: paths }),
     ...(conditions && { conditions: conditions.filter((condition) => fitting.has(condition)) }),
   };
 }

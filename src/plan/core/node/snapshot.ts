@@ -467,6 +467,10 @@ export interface NodeSnapshot {
   unusedImage?: UnusedImage;
   lowDisks?: readonly LowDisk[];
   unusableDisks?: readonly UnusableDisk[];
+  /** The paths with files that only earlier instances of this node have mounted for writing. */
+  previousBindMounts?: readonly string[];
+  /** The ids of this node's newest backups that their directory target no longer has. */
+  lostBackups?: readonly string[];
   secondWriters?: readonly SecondWriter[] | undefined;
   memory: ReadonlyMap<string, InstanceMemory>;
   /** Tasks of jobs (`service/instance`) whose unit was seen. */

@@ -39,14 +39,17 @@ function slotFindings(backup: Backup, nowMs: number): ClusterFinding[] {
   return [...findings, quiet(findingOf(subject, wait, { service, stack }))];
 }
 
-/** Finds the slots whose newest backup a controller has missed at its target. The next backup ends that. */
+/** Finds the slots whose newest backup a controller or their node has missed at its target. The next backup ends that. */
 function lostFindings({ tables }: IndexedFacts): ClusterFinding[] {
   const lost = new Set(recordsOf(tables.controllers).flatMap(({ lost_backups: ids = [] }) => ids));
   return entriesOf(tables.backups).flatMap(({ record }) => {
     const { service, slot, stack } = record;
     const newest = newestOwnOf(record);
     // A slot without a schedule may belong to a service whose backups its user has deleted.
-    if (!newest || !lost.has(newest.id) || record.due_at === undefined) return [];
+    if (!newest || record.due_at === undefined) return [];
+
+    const lostByNode = tables.nodes.get(record.node_id)?.record.lost_backups ?? [];
+    if (!lost.has(newest.id) && !lostByNode.includes(newest.id)) return [];
 
     const reason = explain('backup_lost', { slot: `${service}/${slot}`, target: newest.target, id: newest.id });
     return findingOf(`backup/${service}/${slot}`, reason, { service, stack });

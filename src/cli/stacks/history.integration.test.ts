@@ -568,22 +568,30 @@ test('history and variables go with the stack, but stay as long as its data does
   assert.deepEqual(await left(), [undefined, []]);
 });
 
-test('the passwords of data on a network volume stay until a purge with --force, even if a later deployment lacks it', async (t) => {
+test('the passwords of data on a network volume stay until a user states that it is deleted, even if a later deployment lacks it', async (t) => {
   const { context, deploy, record, stack } = await stackProject(t);
   const share = 'volumes: { data: { driver_opts: { type: nfs, device: ":/shop", o: "addr=10.0.0.5" } } }';
   await stack(['env set', 'PASSWORD'], { input: 'swordfish' });
   await deploy(web(`${withPassword}\n    volumes: ["data:/data"]`, 1, share), '--allow-host-access');
   const secrets = await secretNames(context, 'shop');
   await expect(stack(['delete', '--yes']), 0, /history and variables stay/);
-  await expect(stack(['delete', '--yes', '--purge']), 2, /For shop_data: .* stack delete shop --yes --purge --force/);
+  await expect(
+    stack(['delete', '--yes', '--purge']),
+    2,
+    /For shop_data: .* stack delete shop --yes --purge --network-data-is-deleted/,
+  );
   assert.deepEqual(await secretNames(context, 'shop'), secrets);
 
   await deploy(web(withPassword));
   await expect(stack(['delete', '--yes']), 0, /history and variables stay/);
   assert.deepEqual(await secretNames(context, 'shop'), secrets);
 
-  await expect(stack(['delete', '--yes', '--force']), 2, /--force needs --purge/);
-  await expect(stack(['delete', '--yes', '--purge', '--force']), 0, /Deleted its history and the variables PASSWORD/);
+  await expect(stack(['delete', '--yes', '--network-data-is-deleted']), 2, /needs --purge/);
+  await expect(
+    stack(['delete', '--yes', '--purge', '--network-data-is-deleted']),
+    0,
+    /Deleted its history and the variables PASSWORD/,
+  );
   assert.deepEqual([await record(), await secretNames(context, 'shop')], [undefined, []]);
 });
 

@@ -67,12 +67,14 @@ export function addStackCommands(program: Command, host: StackHost & { terminal:
     .command('delete <stack>')
     .addOption(yesFlag())
     .option('--purge', 'also delete its history and environment variables; first delete its data', false)
-    .option('--force', 'purge even if a network volume may still have its data', false)
+    .option('--network-data-is-deleted', 'with --purge: state that its network volumes no longer have its data', false)
     .addOption(waitFlag())
-    .run(async (context, stack, { force, purge, wait, yes }) => {
+    .run(async (context, stack, { networkDataIsDeleted, purge, wait, yes }) => {
       const { terminal } = progressContext(context);
       const records = await withConfirmation(terminal, yes, (confirm) =>
-        follow(context.ops.deleteStack({ stack, confirm, purge, force }), (event) => printStackEvent(terminal, event)),
+        follow(context.ops.deleteStack({ stack, confirm, purge, networkDataIsDeleted }), (event) =>
+          printStackEvent(terminal, event),
+        ),
       );
       printResult(context, records, () => undefined);
       const deleted = records.filter((record) => record.action !== 'kept');

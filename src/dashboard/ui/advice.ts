@@ -172,7 +172,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   buildLog: ({ stack }) => page(`open the build log of ${stack}`, `/stacks/${stack}/deployments`),
   compareDeployments: deployments,
   connectStack: ({ stack }) => page('connect the repository', `/deploy?from=repository&stack=${stack}`),
-  deleteStack: ({ force = false, purge, stack }) => purge ? run(`purge the stack ${stack}`, 'deleteStack', { stack, purge, force, confirm: true }, 'its services, history, variables and secrets are deleted permanently') : stackPage({ stack }),
+  deleteStack: ({ networkDataIsDeleted = false, purge, stack }) => purge ? run(`purge the stack ${stack}`, 'deleteStack', { stack, purge, networkDataIsDeleted, confirm: true }, 'its services, history, variables and secrets are deleted permanently') : stackPage({ stack }),
   deployApp: stackPage,
   deployFiles: ({ stack }) => page('deploy the stack', `/deploy?from=file&stack=${stack}`),
   editStackFile: ({ stack }) => page(`edit the files of ${stack}`, `/stacks/${stack}/edit`),

@@ -63,7 +63,7 @@ export const operationCommands = {
   buildLog: ['logs --build', { stack: requiredOption('--stack') }],
   compareDeployments: ['stack diff', { stack: arg, from: { type: 'number' } }],
   connectStack: ['stack deploy', { stack: arg, url: requiredOption('--from'), ref: option('--ref'), path: option('--path'), files: repeatedOption('--file'), routes: repeatedOption('--host'), tokenFile: cliOnly(option('--token-file')), fingerprint: option('--host-key'), rehearse: cliOnly(toggle('--rehearse')), noRehearse: cliOnly(toggle('--no-rehearse')), prune }],
-  deleteStack: ['stack delete', { stack: arg, confirm, purge: toggle('--purge'), force, wait }],
+  deleteStack: ['stack delete', { stack: arg, confirm, purge: toggle('--purge'), networkDataIsDeleted: toggle('--network-data-is-deleted'), wait }],
   deployGenerated: ['stack deploy', { stack: arg, image: option('--image'), hosts: repeatedOption('--host'), prune }],
   disconnectStack: ['stack disconnect', { stack: arg }],
   exportStack: ['stack export', { stack: arg }],

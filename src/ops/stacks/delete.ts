@@ -54,20 +54,21 @@ export interface KeptVolume extends Pick<Volume, 'node_id' | 'sources'> {
 /**
  * Deletes a stack, and keeps its data. Returns the deleted records, then the data that stays. Throws `not_found`, and
  * without `confirm` an `unconfirmed` that lists the services. `purge`: also deletes what an earlier deletion has kept
- * with the data; it throws `invalid_argument` while there is data, which includes network volumes unless `force` is set.
- * An operator of a clone deletes its data too.
+ * with the data; it throws `invalid_argument` while there is data, which includes network volumes unless
+ * `networkDataIsDeleted` is set. An operator of a clone deletes its data too.
  * @role deployer for stacks, changes
  */
 export async function* deleteStack(
   context: SecretsContext | (SecretsContext & AgentsContext),
   {
     confirm,
-    force = false,
+    networkDataIsDeleted = false,
     purge = false,
     stack,
-  }: { stack: string; confirm?: boolean; purge?: boolean; force?: boolean },
+  }: { stack: string; confirm?: boolean; purge?: boolean; networkDataIsDeleted?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
-  if (force && !purge) throw new PhotonError('invalid_argument', '--force needs --purge');
+  if (networkDataIsDeleted && !purge)
+    throw new PhotonError('invalid_argument', '--network-data-is-deleted needs --purge');
   const record = await readRecord(context, 'stack', [stack]);
   const isOperator = !context.principal || hasRole(context.principal, 'operator', stack);
   if (record?.clone && isOperator && 'openAgents' in context) {
@@ -81,7 +82,7 @@ export async function* deleteStack(
   const names = services.map((service) => keyIdsOf(service)[0] ?? '');
   // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
-  const options = { ignoresNetworkVolumes: force };
+  const options = { ignoresNetworkVolumes: networkDataIsDeleted };
   const data = [
     ...describeHowToDeleteData(stack, await readKeptData(context, stack, services, options)),
     ...(await describeDatabases(context, stack)),
@@ -351,8 +352,8 @@ function describeHowToDeleteData(stack: string, { networkVolumes, services, slot
       );
     return advise`For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${joinAdvice(commands, '; ')}`;
   });
-  const forcedPurge = commandFor('deleteStack', { stack, confirm: true, purge: true, force: true });
-  const ofNetwork = advise`For ${networkVolumes.join(', ')}: delete the files on the file server yourself. The cluster cannot check that, so then run: ${forcedPurge}`;
+  const purge = commandFor('deleteStack', { stack, confirm: true, purge: true, networkDataIsDeleted: true });
+  const ofNetwork = advise`For ${networkVolumes.join(', ')}: delete the files on the file server yourself. The cluster cannot check that, so then run: ${purge}`;
   return [
     ...(services.length > 0
       ? [advise`For ${services.join(', ')}: ${commandFor('deleteStack', { stack, confirm: true })}`]

@@ -77,6 +77,7 @@ test('a disk that is unplugged with an open file unmounts the union, until it is
     until ls -l /proc/$(systemctl show --value --property=MainPID reader)/fd | grep second; do sleep 1; done
     sync; echo ${device} >${driver}/unbind`);
   await one.waitFor('the end of the union', async () => !(await isMounted()));
+  await one.waitFor('the exit of mergerfs', async () => (await one.run('pgrep --exact mergerfs')).code === 1);
 
   await one.must(`echo ${device} >${driver}/bind; udevadm settle`);
   assert.match((await one.run(`${pool} mount safe`)).stderr, /was lost while it was in use/);

@@ -30,6 +30,8 @@ const unionOptions = [
   'category.create=mfs',
   'moveonenospc=true',
   'minfreespace=64M',
+  // With one thread, its default on one processor, mergerfs 2.40 never exits, and so keeps a lost disk in use.
+  'threads=4',
 ].join(',');
 
 export const devicePathOf = ({ uuid }: PoolDisk): string => `/dev/disk/by-uuid/${uuid}`;

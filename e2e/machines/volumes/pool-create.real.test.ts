@@ -33,6 +33,8 @@ before(async () => {
   machine = cluster.first;
   await addPackages(machine, ['e2fsprogs']);
   await machine.write('/usr/local/bin/udevadm', udevadm, 0o755);
+  // Without udev, systemd has no units of devices.
+  await machine.must(`sed 's/%i.device//' /usr/lib/systemd/system/systemd-fsck@.service >/etc/systemd/system/systemd-fsck@.service`);
   for (const disk of [first, second, third]) await connect(disk);
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -185,6 +187,41 @@ test('after a boot without a disk no app starts on the rest, and all start when 
   );
 });
 
+test('a disk with errors is repaired before it is mounted', async () => {
+  await machine.reboot();
+  await machine.must(`mknod ${second.node}; debugfs -w -R 'ssv state 2' ${second.device}`);
+  const stateOf = (): Promise<string> => machine.must(`dumpe2fs -h ${second.device} | grep 'Filesystem state'`);
+  assert.match(await stateOf(), /with errors/);
+
+  await machine.must(`rm ${second.device}`);
+  for (const disk of [first, second, third]) await connect(disk);
+  assert.equal(await inside('player', 'cat /data/film'), 'film\n');
+  assert.doesNotMatch(await stateOf(), /with errors/);
+});
+
+test('a new installation imports the pool from one disk, and mounts it only with all', async () => {
+  await machine.must(`systemctl disable photoncloud-pool-big-1; sed -i /big-1/d /etc/photoncloud/node-agent.toml
+    rm -r /etc/photoncloud-pools /etc/systemd/system/{mnt-photoncloud*,photoncloud-pool-*}`);
+  await machine.reboot();
+  await connect(first);
+  await connect(second);
+  const importing = `${pool} import big-1 ${first.device}`;
+  const cases: [line: string, refusal: RegExp][] = [
+    [`${pool} create big-1 ${first.device} --yes`, /has data.*node pool import big-1 DISK/s],
+    [`mount ${second.device} /media; trap 'umount /media' EXIT; ${importing}`, /is in use/],
+  ];
+  for (const [line, refusal] of cases) assert.match((await machine.run(line)).stderr, refusal);
+  await machine.must('test ! -e /etc/photoncloud-pools');
+
+  assert.match((await machine.run(importing)).stderr, new RegExp(`lacks the disk that was added as ${third.device} `));
+  assert.equal(await machine.must(`ls -A ${union}`), '');
+  await connect(third);
+  assert.match(await machine.must(importing), /with 3 disks/);
+  assert.equal(await inside('files', 'ls /data | wc -l'), '34\n');
+  assert.match(await machine.read('/etc/photoncloud/node-agent.toml'), /big-1/);
+  assert.match((await machine.run(importing.replace('big-1', 'other'))).stderr, /belongs to the pool big-1/);
+});
+
 test('a pool continues without a lost disk only when root says so, and a backup restores its files', async () => {
   await inside('files', 'rm /data/[0-9]*');
   await machine.must('mkdir /srv/backups; photoncloud-ctl backup target add near /srv/backups');
@@ -208,4 +245,11 @@ test('a pool ends with its last disk', async () => {
     (await machine.run('grep -r big-1 /etc/systemd/system /etc/photoncloud /etc/photoncloud-pools')).stdout,
     '',
   );
+});
+
+test('a disk that was removed from a pool does not import it', async () => {
+  for (const disk of [first, second, third]) await connect(disk);
+  assert.match((await machine.run(`${pool} import big-1 ${third.device}`)).stderr, /was removed from it/);
+  assert.match(await machine.must(`${pool} import big-1 ${second.device}`), /with 2 disks/);
+  assert.equal(await machine.read(`${union}/media/film`), 'film\n');
 });

@@ -34,6 +34,9 @@ export function addPoolCommands(program: Command<[], GlobalFlags>, node: Command
     .command('add <name> <disks...>')
     .addOption(yesFlag())
     .runAlone((name, disks, { yes }) => change(yes, async (user) => (await load()).addPoolDisks(user, name, disks)));
+  pool
+    .command('import <name> <disk>')
+    .runAlone((name, disk) => change(false, async (user) => (await load()).importPool(user, name, disk)));
   pool.command('list').runAlone(async () => {
     printTable(
       { output: program.opts().output ?? 'table', terminal },

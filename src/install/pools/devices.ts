@@ -5,6 +5,7 @@ import { chmod, mkdir, mkdtempDisposable, open, realpath, stat } from 'node:fs/p
 import { join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
 import { checkedBytes, type DiskFacts, type PoolDisk, type ReadDisk } from '#plan/install/pools/disks.ts';
+import { diskListName, parseDiskList } from '#plan/install/pools/import.ts';
 import {
   branchName,
   devicePathOf,
@@ -36,7 +37,7 @@ export async function inspectDisk(path: string): Promise<DiskFacts> {
   }
 }
 
-async function readDisk(device: string): Promise<ReadDisk> {
+export async function readDisk(device: string): Promise<ReadDisk> {
   if (!(await stat(device)).isBlockDevice()) throw new Error('it is not a block device');
 
   const columns = 'PATH,MAJ:MIN,SIZE,RO,MODEL,SERIAL,MOUNTPOINT';
@@ -128,6 +129,21 @@ export async function checkPassphrase(disk: PoolDisk, passphrase: string): Promi
 
 export async function unlockByPassphrase(disk: PoolDisk, passphrase: string): Promise<void> {
   await cryptsetup(passphrase, 'open', devicePathOf(disk), mappingNameOf(disk));
+}
+
+/** Reads from a disk which disks its pool has, and changes nothing. Throws `invalid_argument` if it has no such list. */
+export async function readDiskList(disk: PoolDisk, passphrase: string | undefined): Promise<PoolDisk[]> {
+  // Even a read-only mount would replay the journal.
+  const readFrom = async (device: string): Promise<PoolDisk[]> =>
+    parseDiskList(disk, await runProgram('debugfs', ['-R', `cat /${diskListName}`, device]));
+  if (passphrase === undefined) return readFrom(devicePathOf(disk));
+
+  await cryptsetup(passphrase, 'open', '--readonly', devicePathOf(disk), mappingNameOf(disk));
+  try {
+    return await readFrom(mappingPathOf(disk));
+  } finally {
+    await runProgram('cryptsetup', ['close', mappingNameOf(disk)]);
+  }
 }
 
 function cryptsetup(passphrase: string, ...args: string[]): Promise<string> {

@@ -1,18 +1,20 @@
 // Keeps the records of this machine's pools, and configures systemd and the agent for them.
 // Guarantees: each step can be repeated. A pool that grows stays mounted, and running apps see its new disks.
-import { existsSync, realpathSync } from 'node:fs';
-import { mkdir, stat } from 'node:fs/promises';
+import { constants, existsSync, realpathSync } from 'node:fs';
+import { mkdir, open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { poolPaths, unionPathOf } from '#model/volumes/pool-paths.ts';
 import type { MachinePool, PoolDisk } from '#plan/install/pools/disks.ts';
+import { diskListName } from '#plan/install/pools/import.ts';
 import {
   branchListOf,
   devicePathOf,
   diskUnits,
   mounterOf,
+  mountPointOf,
   mountUnitOf,
   type PoolUnit,
   renderUnit,
@@ -58,6 +60,7 @@ export async function mountUnion(pool: MachinePool): Promise<void> {
   await writeDiskUnits(pool);
   // First, because systemd unmounts a union that is bound to a disk which is not mounted.
   await startUnits(pool, ...pool.disks.map(mountUnitOf));
+  for (const disk of pool.disks) await writeDiskList(pool, disk);
 
   await mkdir(poolPaths.unions, { recursive: true });
   await writeUnits(unionUnits(pool));
@@ -67,6 +70,19 @@ export async function mountUnion(pool: MachinePool): Promise<void> {
   await startUnits(pool, unionUnitOf(pool));
   // A union that was mounted already gets its new disks here.
   await runProgram('setfattr', ['-n', 'user.mergerfs.branches', '-v', branchListOf(pool), join(path, '.mergerfs')]);
+}
+
+/** Notes on a mounted disk which disks its pool has, for `node pool import`. */
+async function writeDiskList({ disks }: MachinePool, disk: PoolDisk): Promise<void> {
+  const path = join(mountPointOf(disk), diskListName);
+  const text = JSON.stringify(disks);
+  if ((await diskFiles.read(path)) === text) return;
+
+  // In place: a pool grows when its disks are full, and these have no room for a second file.
+  await using file = await open(path, constants.O_WRONLY | constants.O_CREAT, 0o600);
+  await file.writeFile(text);
+  await file.truncate(Buffer.byteLength(text));
+  await file.sync();
 }
 
 /** Checks whether a mount has lost its process of FUSE. */
@@ -80,7 +96,7 @@ function hasCrashed(path: string): Promise<boolean> {
 async function startUnits({ name }: MachinePool, ...units: string[]): Promise<void> {
   await systemctl('start', ...units).catch((thrown: Error) => {
     throw new PhotonError('process_failed', `could not mount the pool ${name}: ${thrown.message}`, {
-      next: "Fix the cause, and run the command again. To see it: journalctl --boot --unit='mnt-photoncloud*'",
+      next: "Fix the cause, and run the command again. To see it: journalctl --boot --unit='mnt-photoncloud*' --unit='systemd-fsck@*'",
     });
   });
 }

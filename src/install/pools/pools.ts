@@ -1,4 +1,4 @@
-// node pool create|add|mount|remove-missing|list: joins disks of this machine by mergerfs, optionally on LUKS.
+// node pool create|import|add|mount|remove-missing|list: joins disks of this machine by mergerfs, optionally on LUKS.
 // Guarantees: needs root, and uses neither the store nor the API. Checks all disks before it changes one. A disk joins
 // its pool only when all are formatted and the user has the passphrase, so an interrupted command can be repeated.
 import { randomBytes, randomUUID } from 'node:crypto';
@@ -9,6 +9,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { unionPathOf } from '#model/volumes/pool-paths.ts';
 import { type MachinePool, planNewDisks, type PoolDisk } from '#plan/install/pools/disks.ts';
+import { checkStillListed, checkUnused, identifyDisk, refusedImport } from '#plan/install/pools/import.ts';
 import { mappingNameOf, mappingPathOf, unlockUnitOf } from '#plan/install/pools/units.ts';
 import { defaultPool } from '#plan/volumes/pools.ts';
 import { succeeds } from '#platform/promises.ts';
@@ -18,7 +19,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
 import { requireRoot } from '#install/machine/machine.ts';
-import { checkPassphrase, enrollTpm, formatDisk, inspectDisk, requireTpm, unlockByPassphrase } from './devices.ts';
+import { checkPassphrase, enrollTpm, formatDisk, inspectDisk, readDisk, readDiskList, requireTpm, unlockByPassphrase } from './devices.ts';
 import {
   currentDeviceOf,
   missingDisksOf,
@@ -57,6 +58,7 @@ export function createPool(
     const begun = { disks: [], unfinished: [], ...recorded, name, isEncrypted };
     await checkName(begun);
     await requireTools(isEncrypted);
+    if (isEncrypted) await requireTpm();
 
     const isCreated = recorded !== undefined && recorded.disks.length > 0;
     const added = await checkDisks(begun, paths);
@@ -71,10 +73,15 @@ export function createPool(
 
     const pool = isCreated ? recorded : await formatNewPool(user, begun, added);
     await mountWhole(user, pool);
-    if (await setAgentPool(name, unionPathOf(name)))
-      user.terminal.out(`To put a volume there, give it: x-photoncloud: { pool: ${name} }\n`);
-    else user.terminal.out('This machine is no node yet. Once it is, run this command again, to let volumes use it.\n');
+    user.terminal.out(await offerToVolumes(name));
   });
+}
+
+/** Names a pool in the agent's settings, and returns what the user does next. */
+async function offerToVolumes(name: string): Promise<string> {
+  return (await setAgentPool(name, unionPathOf(name)))
+    ? `To put a volume there, give it: x-photoncloud: { pool: ${name} }\n`
+    : 'This machine is no node yet. Once it is, run this command again, to let volumes use it.\n';
 }
 
 async function formatNewPool(user: PoolUser, pool: MachinePool, disks: PoolDisk[]): Promise<MachinePool> {
@@ -88,11 +95,52 @@ async function formatNewPool(user: PoolUser, pool: MachinePool, disks: PoolDisk[
   return joinDisks(pool, disks);
 }
 
+/** Takes over the pool that has this disk, with its files, as after a new installation of the system. */
+export function importPool(user: PoolUser, name: string, path: string): Promise<void> {
+  return exclusively(async () => {
+    const { disk, isEncrypted } = identifyDisk(await inspectDisk(path));
+    const recorded = (await readPools()).find((pool) => pool.name === name && pool.disks.length > 0);
+    if (recorded && !recorded.disks.some(({ uuid }) => uuid === disk.uuid))
+      throw refusedImport(`this machine has a pool ${name} without ${disk.device}`, 'Choose another name');
+    const begun = { name, isEncrypted, disks: [], unfinished: [], ...recorded };
+    await checkName(begun);
+    await requireTools(isEncrypted);
+
+    // The TPM may refuse too, and standard input has the passphrase only once.
+    let answer: Promise<string> | undefined;
+    const askedOnce = { ...user, askPassphrase: () => (answer ??= user.askPassphrase()) };
+    const pool = recorded ?? (await joinDisks(begun, await findDisksOfPool(askedOnce, disk, isEncrypted)));
+    // Before the mount, so that the pool is ready for volumes when a missing disk returns.
+    const next = await offerToVolumes(name);
+    await mountWhole(askedOnce, pool);
+    user.terminal.out(next);
+  });
+}
+
+/** Returns all disks of the pool that has this one. Throws `invalid_argument` if this machine may not take them over. */
+async function findDisksOfPool(user: PoolUser, named: PoolDisk, isEncrypted: boolean): Promise<PoolDisk[]> {
+  const pools = await readPools();
+  const readList = async (disk: PoolDisk): Promise<PoolDisk[]> => {
+    checkUnused(disk, await readDisk(disk.device), pools);
+    return readDiskList(disk, isEncrypted ? await readPassphrase(user, [disk]) : undefined);
+  };
+
+  const disks = await readList(named);
+  for (const disk of disks) {
+    const device = currentDeviceOf(disk);
+    if (device === undefined || disk.uuid === named.uuid) continue;
+    const other = { ...disk, device };
+    checkStillListed(named, other, await readList(other));
+  }
+  return disks;
+}
+
 /** Formats further disks, and adds them to the union while its apps run. */
 export function addPoolDisks(user: PoolUser, name: string, paths: readonly string[]): Promise<void> {
   return exclusively(async () => {
     const pool = await findPool(name);
     await requireTools(pool.isEncrypted);
+    if (pool.isEncrypted) await requireTpm();
     requireAllDisks(pool);
 
     const added = await checkDisks(pool, paths);
@@ -164,7 +212,7 @@ async function findPool(name: string): Promise<MachinePool> {
 /** Throws `invalid_argument` if the agent would refuse the name of a pool, or the pool would hide other files. */
 async function checkName({ disks, name }: MachinePool): Promise<void> {
   const refuse = (why: string, next: string): never => {
-    throw new PhotonError('invalid_argument', `could not create the pool ${name}: ${why}`, { next });
+    throw new PhotonError('invalid_argument', `could not set up the pool ${name}: ${why}`, { next });
   };
   if (!/^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$/.test(name) || name === defaultPool)
     refuse('its name is invalid', 'Use up to 32 lower-case letters, digits and inner dashes, and not default');
@@ -185,7 +233,6 @@ async function requireTools(isEncrypted: boolean): Promise<void> {
     throw new PhotonError('unsupported', 'this machine lacks programs that the pool needs', {
       next: `Install them: apt-get install ${packages.join(' ')}`,
     });
-  if (isEncrypted) await requireTpm();
 }
 
 function requireAllDisks(pool: MachinePool): void {

@@ -307,6 +307,7 @@ const localCommands = {
   backUpCluster: ['cluster backup', { file: optionalArg }],
   dev: ['cluster dev'],
   diagnoseHere: ['doctor', { topics: optionalArgs, context: option('--context') }],
+  importPool: ['node pool import', { name: arg, disk: arg }],
   init: ['cluster init', { environment: requiredOption('--environment'), storeDirectory: option('--store-dir') }],
   install: ['install', { hardened: toggle('--hardened'), network: option('--network'), restore: option('--restore') }],
   listControlPlane: ['cluster control-plane list'],

@@ -177,6 +177,13 @@ export const machineTexts: CommandTexts = {
     examples: { 'Add space': 'node pool add bulk /dev/sdd' },
     guides: ['volumes'],
   },
+  'node pool import': {
+    summary: 'take over an existing pool, with its files',
+    text: 'Mount a pool that this machine has no record of, as after a new installation of the system. Name one of its disks: the command finds the others, and formats none. For an encrypted pool, it asks for the recovery passphrase, or reads it from standard input.',
+    args: { name: 'name of the pool, as its volumes know it', disk: 'one of its disks, such as /dev/sdb' },
+    examples: { 'Use the disks again after a new installation': 'node pool import bulk /dev/sdb' },
+    guides: ['volumes'],
+  },
   'node pool list': {
     summary: "list the disks of this machine's pools",
     examples: { 'See which disk is missing': 'node pool list' },

@@ -1,6 +1,7 @@
 // Decides which disks of a machine a pool may format. Pure.
 // Guarantees: a disk is formatted only if it was read and is empty, or if an interrupted run for the same pool has
 // begun to format it. One refused disk refuses all.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
@@ -62,7 +63,7 @@ export function planNewDisks(pool: MachinePool, disks: readonly DiskFacts[]): Ne
   });
   if (refusals.length > 0)
     throw new PhotonError('invalid_argument', `no disk was changed: ${refusals.join('; ')}`, {
-      next: 'Name only empty disks; lsblk --fs lists all. If you are sure that you no longer need the data of a disk, erase it: wipefs --all DISK && dd if=/dev/zero of=DISK bs=1M count=1',
+      next: advise`Name only empty disks; lsblk --fs lists all. To use a pool of a previous installation with its files: ${commandFor('importPool', { name: pool.name, disk: 'DISK' })}. If you are sure that you no longer need the data of a disk, erase it: wipefs --all DISK && dd if=/dev/zero of=DISK bs=1M count=1`,
     });
 
   return added.map((disk) => {

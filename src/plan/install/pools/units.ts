@@ -37,7 +37,7 @@ const unionOptions = [
 export const devicePathOf = ({ uuid }: PoolDisk): string => `/dev/disk/by-uuid/${uuid}`;
 export const mappingNameOf = ({ uuid }: PoolDisk): string => `photoncloud-${uuid}`;
 export const mappingPathOf = (disk: PoolDisk): string => `/dev/mapper/${mappingNameOf(disk)}`;
-const mountPointOf = ({ uuid }: PoolDisk): string => `${poolPaths.disks}/${uuid}`;
+export const mountPointOf = ({ uuid }: PoolDisk): string => `${poolPaths.disks}/${uuid}`;
 
 /** Returns the branches of the union, as mergerfs takes them. */
 export function branchListOf({ disks }: MachinePool): string {
@@ -64,14 +64,16 @@ function boundTo(...units: string[]): Record<string, string> {
   return { BindsTo: units.join(' '), After: units.join(' ') };
 }
 
-/** Returns the units that mount one disk of a pool. */
+/** Returns the units that check and mount one disk of a pool. */
 export function diskUnits({ isEncrypted, name }: MachinePool, disk: PoolDisk): PoolUnit[] {
+  const device = isEncrypted ? mappingPathOf(disk) : devicePathOf(disk);
+  const needed = [`systemd-fsck@${escapePath(device)}.service`, ...(isEncrypted ? [unlockUnitOf(disk)] : [])];
   const mount: PoolUnit = {
     name: mountUnitOf(disk),
     sections: {
-      Unit: { Description: `Disk of the pool ${name}`, ...(isEncrypted && boundTo(unlockUnitOf(disk))) },
+      Unit: { Description: `Disk of the pool ${name}`, ...boundTo(...needed) },
       Mount: {
-        What: isEncrypted ? mappingPathOf(disk) : devicePathOf(disk),
+        What: device,
         Where: mountPointOf(disk),
         Type: 'ext4',
         Options: diskOptions,

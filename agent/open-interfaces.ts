@@ -17,6 +17,7 @@ import { caddyAdminAddress, createCaddyAdmin } from '#agent/ingress/caddy.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { KnownControllers } from '#agent/certificates/controller-addresses.ts';
 import type { Driver } from '#agent/core/driver.ts';
+import { readKernelFile } from '#agent/processes/kernel-files.ts';
 import { enginesOf, idRemapReader, storeOf } from '#agent/core/engines.ts';
 import { openDrivers } from '#agent/loops/drivers.ts';
 import type { NodeLogs } from './api/sources.ts';
@@ -129,6 +130,7 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     lowDisks: (bindMounts) => findLowDisks(config, [...storageOf(drivers), ...bindMounts]),
     previousBindMounts: (bindMounts) => findPreviousBindMounts(config.data_dir, bindMounts),
     lostBackups: () => findLostBackups(config.data_dir),
+    readMountinfo: (pid) => readKernelFile(`/proc/${pid}/mountinfo`),
 
     // Apps and their data.
     engines,

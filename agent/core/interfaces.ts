@@ -165,6 +165,8 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   previousBindMounts?: (bindMounts: readonly string[]) => Promise<string[]>;
   /** Returns the ids of the node's newest backups that their directory target no longer has. Never rejects. */
   lostBackups?: () => Promise<string[]>;
+  /** Reads /proc/PID/mountinfo; undefined if the process has exited. Never rejects. */
+  readMountinfo?: (pid: number) => Promise<string | undefined>;
   /** Learns which volumes are in use. */
   volumes?: Part;
   /** Without it, the agent neither identifies nor checks copies of volumes. */

@@ -1,27 +1,40 @@
 // Notices a disk that is almost full, or to which the agent or an engine can't write, before an action fails on it.
 // Also finds the data that earlier instances have left in bind mounts, and the backups that a directory has lost.
+// On mergerfs unions, it finds the apps that have lost their pool, or have a database there.
 // Guarantees: a disk that hangs delays no pass.
 import { sameJson } from '#model/core/json.ts';
 import { dataVolumes, runOfSlot } from '#model/volumes/mounts.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
+import { UnionWatch } from './union-watch.ts';
 
 const everyMs = 10_000;
 /** A backup target may be on a file server. */
 const backupsEveryMs = 300_000;
 
 type Finding = 'lostBackups' | 'lowDisks' | 'previousBindMounts' | 'unusableDisks';
-type DiskWatchOptions = Pick<AgentInterfaces, 'clock' | Finding> & { onChange: () => void };
-type DiskView = Required<Pick<NodeSnapshot, Finding>>;
+type DiskWatchOptions = Pick<AgentInterfaces, 'clock' | 'findCopy' | 'readMountinfo' | Finding> & {
+  onChange: () => void;
+};
+type DiskView = Required<Pick<NodeSnapshot, Finding | 'lostPools' | 'unionDatabases'>>;
 
 export class DiskWatch implements Part {
   readonly #options: DiskWatchOptions;
   readonly #closing = new AbortController();
-  readonly #view: DiskView = { lostBackups: [], lowDisks: [], previousBindMounts: [], unusableDisks: [] };
+  readonly #view: DiskView = {
+    lostBackups: [],
+    lostPools: [],
+    lowDisks: [],
+    previousBindMounts: [],
+    unionDatabases: [],
+    unusableDisks: [],
+  };
   /** Undefined before the first pass. */
   #assignments: NodeSnapshot['assignments'] | undefined;
+  #work: readonly LocalInstance[] = [];
 
   constructor(options: DiskWatchOptions) {
     this.#options = options;
@@ -29,16 +42,22 @@ export class DiskWatch implements Part {
 
   /** Starts to poll the disks, and reports each change. */
   start(): void {
-    const { lostBackups, lowDisks, previousBindMounts, unusableDisks } = this.#options;
+    const { lostBackups, lowDisks, previousBindMounts, readMountinfo, unusableDisks } = this.#options;
     // Apart, so that a backup target on a hung file server hides no unusable disk.
     if (unusableDisks) this.#poll('unusableDisks', unusableDisks);
     if (lowDisks) this.#poll('lowDisks', () => lowDisks(this.#bindMounts()));
     if (lostBackups) this.#poll('lostBackups', lostBackups, backupsEveryMs);
     if (previousBindMounts)
       this.#poll('previousBindMounts', async () => (this.#assignments ? previousBindMounts(this.#bindMounts()) : []));
+    if (!readMountinfo) return;
+
+    const unions = new UnionWatch(this.#options);
+    this.#poll('lostPools', () => unions.lostPools(this.#work));
+    this.#poll('unionDatabases', () => unions.databases(this.#work));
   }
 
-  follow({ snapshot }: PassResult): void {
+  follow({ snapshot, work }: PassResult): void {
+    this.#work = work;
     this.#assignments = snapshot.assignments;
   }
 

@@ -73,7 +73,8 @@ test('a machine boots without a disk, and the TPM unlocks the pool when that ret
 test('a disk that is unplugged with an open file unmounts the union, until it is back and the file is closed', async () => {
   const driver = '/sys/bus/virtio/drivers/virtio_blk';
   const device = (await one.must('basename $(realpath /sys/block/vdb/device)')).trim();
-  await one.must(`systemd-run --unit=reader sh -c 'exec sleep infinity <${union}/second'
+  // mergerfs closes its own files when the union is unmounted.
+  await one.must(`systemd-run --unit=reader sh -c "exec sleep infinity <$(ls /mnt/photoncloud-disks/*/files/second)"
     until ls -l /proc/$(systemctl show --value --property=MainPID reader)/fd | grep second; do sleep 1; done
     sync; echo ${device} >${driver}/unbind`);
   await one.waitFor('the end of the union', async () => !(await isMounted()));
@@ -96,6 +97,17 @@ test('after a change of PCR 7 the TPM refuses, and the passphrase enrolls the di
   assert.match(await one.must(`${pool} mount safe`, { input: passphrase }), /the TPM unlocks the disk \S+ again/);
   await one.must(`${unmount}; systemctl start ${union}`);
   assert.equal(await readNotes(), 'first-note\nsecond-note\n');
+});
+
+test('a new installation imports the pool with the passphrase, and checks its disks', async () => {
+  await one.must(`${unmount}; systemctl disable photoncloud-pool-safe
+    rm -r /etc/photoncloud-pools /etc/systemd/system/{mnt-photoncloud*,photoncloud-pool-*,photoncloud-unlock-*}
+    systemctl daemon-reload`);
+  assert.equal((await one.run(`${pool} import safe /dev/vdb`, { input: 'guess\n' })).code, 2);
+
+  assert.match(await one.must(`${pool} import safe /dev/vdb`, { input: passphrase }), /with 2 disks/);
+  assert.equal(await readNotes(), 'first-note\nsecond-note\n');
+  assert.equal(await one.must("systemctl is-active 'systemd-fsck@dev-mapper-*'"), 'active\nactive\n');
 });
 
 test('without a TPM, the passphrase still unlocks the pool', async () => {

@@ -21,6 +21,7 @@ import type { BesideResult, FileMount, UnitNetwork } from '#plan/core/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, RunningTrial, Unit, UnitSpec } from '#platform/ports.ts';
 import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
+import { refuseDatabaseOnUnion } from './pools.ts';
 import {
   containerWithoutLayer,
   engineError,
@@ -487,6 +488,7 @@ export class DockerEngine implements ContainerEngine {
         next: 'Set run.image',
       });
     if (idRemapOf(await this.#machineFacts())) refuseHostNamespaces(spec);
+    await refuseDatabaseOnUnion(spec);
     const secretEnv = await readSecretEnv(spec, diskFiles, this.#options.ceiling);
     const { image } = spec;
     return this.#networkVolumes.provide(spec, secretEnv, (provided, appEnv) =>

@@ -1,14 +1,17 @@
 // The directories of volumes in the pools of this machine: `POOL/photoncloud/CLUSTER/VOLUME/_data`.
 // Guarantees: creates, finds and deletes nothing in a pool whose mount is missing. Follows no link that an app may have
 // made.
+import { existsSync } from 'node:fs';
 import { chmod, realpath, rename, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { checkMounted, withHostPath } from '#agent/grants/host-paths.ts';
+import { isEmptyDirectory } from '#agent/volumes/find-copy.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isOnUnion } from '#plan/grants/new-directories.ts';
 import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
+import type { UnitSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import { missingBranchOf, readMounts } from '#platform/system/fstab.ts';
+import { missingBranchOf, readMounts, resolved } from '#platform/system/fstab.ts';
 
 /** The directory of a volume, and its pool. */
 export interface Place {
@@ -118,6 +121,18 @@ export async function checkPool(pool: string, path: string): Promise<void> {
     next: 'Mount it on the node. The agent then starts the app',
     facts: { path: branch ?? path },
   });
+}
+
+/** Throws `process_failed` if a database server would create its data in a bind mount that leads to a union. */
+export async function refuseDatabaseOnUnion({ volumes }: UnitSpec): Promise<void> {
+  for (const { source } of volumes.filter(({ isNewDatabase }) => isNewDatabase)) {
+    const real = await resolved(source);
+    if (!isOnUnion(real, await readMounts())) continue;
+    if (existsSync(real) && !(await isEmptyDirectory(real))) continue;
+    throw new PhotonError('process_failed', `${field}: ${source} is on a mergerfs union, which takes no database`, {
+      next: 'Keep the database on one disk: use a volume or a path outside of the pool',
+    });
+  }
 }
 
 function inDirectory<T>(path: string, creates: boolean, use: (held: string) => Promise<T>): Promise<T> {

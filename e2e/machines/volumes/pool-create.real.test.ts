@@ -34,7 +34,9 @@ before(async () => {
   await addPackages(machine, ['e2fsprogs']);
   await machine.write('/usr/local/bin/udevadm', udevadm, 0o755);
   // Without udev, systemd has no units of devices.
-  await machine.must(`sed 's/%i.device//' /usr/lib/systemd/system/systemd-fsck@.service >/etc/systemd/system/systemd-fsck@.service`);
+  await machine.must(
+    `sed 's/%i.device//' /usr/lib/systemd/system/systemd-fsck@.service >/etc/systemd/system/systemd-fsck@.service`,
+  );
   for (const disk of [first, second, third]) await connect(disk);
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -140,16 +142,28 @@ test('mergerfs passes no ioctl on to a disk', async () => {
   assert.match((await machine.run(`lsattr ${union}/photoncloud/prod/files/_data/1`)).stderr, /While reading flags/);
 });
 
-test('a database gets no place on the union, as a volume or as a bind mount', async () => {
+test('a database gets no place on the union, as a volume, as a bind mount or by a symlink', async () => {
   const target = '/var/lib/postgresql/data';
   const databases = [
     serviceWith('named', { source: 'named', pool: 'big-1', target }),
     serviceWith('bound', { source: `${union}/db`, target }),
+    serviceWith('linked', { source: '/linked/db', target }),
   ];
+  await machine.must(`ln -s ${union} /linked`);
   await cluster.admin.apply(databases, '--allow-host-access');
-  for (const { name } of databases) await says(`why ${name}`, /is a mergerfs union.*keep the database on one disk/s);
+  for (const { name } of databases) await says(`why ${name}`, /a mergerfs union.*keep the database on one disk/is);
   assert.equal(await machine.must(`ls ${union}/photoncloud/prod; test ! -e ${union}/db`), 'files\n');
-  await machine.must('photoncloud-ctl delete service named bound');
+  await machine.must('photoncloud-ctl delete service named bound linked');
+});
+
+test("an app's SQLite file on the union is a problem until it is gone", async () => {
+  await machine.must(`mkdir ${union}/notes; sqlite3 ${union}/notes/notes.db 'CREATE TABLE notes (text)'`);
+  await cluster.admin.apply([serviceWith('notes', { source: '/linked/notes' })], '--allow-host-access', '--wait=300s');
+  await says('problems', /notes has a database in \/linked\/notes, on a mergerfs union/);
+
+  await machine.must(`rm ${union}/notes/notes.db`);
+  await says('problems', /^(?!.*has a database)/s);
+  await machine.must('photoncloud-ctl delete service notes --wait');
 });
 
 test('a running app writes to a disk that was added', async () => {
@@ -160,11 +174,24 @@ test('a running app writes to a disk that was added', async () => {
   assert.equal(await containerOf('files'), container);
 });
 
-test('a disk that is unmounted takes the union with it, and both return', async () => {
+test('a disk that is unmounted takes the union and its apps with it, and all return', async () => {
   await machine.must(`systemctl stop photoncloud-pool-big-1; umount ${second.device}`);
-  await machine.waitFor('the end of the union', async () => (await machine.run(`mountpoint ${union}`)).code !== 0);
+  await machine.waitFor('the end of the apps', async () => (await machine.must('docker ps --quiet')) === '');
+  await says('why files', /not mounted.*node pool mount big-1/s);
+
   await machine.must('systemctl start photoncloud-pool-big-1');
-  await machine.waitFor('the union', () => machine.must(`cat ${union}/media/film`));
+  assert.equal(await inside('files', 'ls /data | wc -l'), '34\n');
+  assert.equal(await inside('player', 'cat /data/film'), 'film\n');
+});
+
+test('without the agent no app uses the rest of a union, and the agent restarts it on the whole one', async () => {
+  await machine.must(`systemctl stop photoncloud-agent photoncloud-pool-big-1; umount ${second.device}`);
+  await machine.waitFor('the end of the union', async () => (await machine.run(`mountpoint ${union}`)).code !== 0);
+  await assert.rejects(inside('files', 'echo partial >/data/partial'), /not connected/);
+
+  await machine.must(`${pool} mount big-1; systemctl start photoncloud-agent`);
+  assert.equal(await machine.waitFor('the volume', () => inside('files', 'ls /data/new')), '/data/new\n');
+  assert.equal(await machine.waitFor('the film', () => inside('player', 'cat /data/film')), 'film\n');
 });
 
 test('after a boot without a disk no app starts on the rest, and all start when it is back', async () => {
@@ -231,7 +258,7 @@ test('a pool continues without a lost disk only when root says so, and a backup 
   assert.equal((await machine.run(`${pool} remove-missing big-1`)).code, 2);
 
   assert.match(await machine.must(`${pool} remove-missing big-1 --yes`), /with 2 disks/);
-  assert.equal(await inside('files', 'ls /data'), 'link\n');
+  assert.equal(await machine.waitFor('the rest', () => inside('files', 'ls /data')), 'link\n');
   await machine.must('photoncloud-ctl backup restore files --yes');
   assert.equal(await inside('files', 'cat /data/new'), 'new\n');
 });

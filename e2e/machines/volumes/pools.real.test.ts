@@ -85,6 +85,19 @@ test("a deployer's stack gets filled volumes in a mergerfs union, without a gran
   assert.match(await must('volume', 'show', 'shop_data'), /Pool: +bulk\nSize: +2\.\d MiB/);
 });
 
+test('as the guide says, an app that is not root can use only a bind mount in a union of /etc/fstab', async () => {
+  await worker.must('install -d -o 1000 /mnt/union/own');
+  const placement = { constraints: [`node.id==${worker.name}`] };
+  const service = { ...serviceWith('own', { source: '/mnt/union/own', target: '/own' }), placement };
+  await cluster.admin.apply([service], '--allow-host-access', '--wait=300s');
+  const asUser = async (name: string, line: string) =>
+    worker.run(`docker exec --user 1000 ${await containerOf(worker, name)} ${line}`);
+
+  assert.equal((await asUser('own', 'touch /own/note')).code, 0);
+  assert.match((await asUser('shop-web', 'cat /www/healthz')).stderr, /Permission denied/);
+  await must('delete', 'service', 'own', '--wait');
+});
+
 test('placement counts the stated sizes, and a pool without its mount takes nothing', async () => {
   const { admin, first } = cluster;
   const volume = { pool: 'fast', size_bytes: 250 * mib };

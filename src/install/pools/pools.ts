@@ -19,7 +19,16 @@ import { diskFiles } from '#platform/system/files.ts';
 import { hasSystemd, systemctl } from '#platform/system/systemd.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
 import { requireRoot } from '#install/machine/machine.ts';
-import { checkPassphrase, enrollTpm, formatDisk, inspectDisk, readDisk, readDiskList, requireTpm, unlockByPassphrase } from './devices.ts';
+import {
+  checkPassphrase,
+  enrollTpm,
+  formatDisk,
+  inspectDisk,
+  readDisk,
+  readDiskList,
+  requireTpm,
+  unlockByPassphrase,
+} from './devices.ts';
 import {
   currentDeviceOf,
   missingDisksOf,

@@ -15,3 +15,13 @@ export const unionPathOf = (pool: string): string => `${poolPaths.unions}/${pool
 export function poolOfPath(path: string): string | undefined {
   return path.startsWith(`${poolPaths.unions}/`) ? path.slice(poolPaths.unions.length + 1).split('/')[0] : undefined;
 }
+
+const unionNamePrefix = 'photoncloud-pool-';
+
+/** Returns what the kernel's table of mounts shows as the device of a pool's union. */
+export const unionNameOf = (pool: string): string => unionNamePrefix + pool;
+
+/** Returns the pool whose union has this name; undefined for any other union. */
+export function poolOfUnionName(name: string): string | undefined {
+  return name.startsWith(unionNamePrefix) ? name.slice(unionNamePrefix.length) : undefined;
+}

@@ -220,6 +220,17 @@ export const volumeReasons = {
   ),
   files_missing: failure('wait for the controller to send them; if the stack has not kept them, deploy it again'),
   mount_missing: failure('mount it on the node; the agent then starts the app'),
+  pool_lost: row(
+    { pool: 'text' },
+    ({ pool }) => `the pool ${pool} was unmounted while it ran`,
+    'connect the missing disk of the pool, if there is one; the agent then starts the app again',
+  ),
+  database_on_union: row(
+    { service: 'text', volume: 'text' },
+    ({ service, volume }) =>
+      `${service} has a database in ${volume}, on a mergerfs union: its files may be on different disks, so the loss of one can corrupt it`,
+    'stop the app, and move the files of the database to a volume outside of the pool. Leave only other files in the pool, such as photos',
+  ),
   pool_unmounted: row(
     { node: 'text', pool: 'text' },
     ({ node, pool }) => `the pool ${pool} of ${node} is not mounted`,

@@ -134,6 +134,8 @@ interface UnitVolume {
   /** For a share of NFS or CIFS. */
   driverOpts?: DriverOpts;
   mustExist?: boolean;
+  /** A path at which a database server has not run yet. */
+  isNewDatabase?: boolean;
   /** For a path, with SELinux. */
   relabel?: 'shared' | 'private';
   /** For a named volume that does not exist yet. */

@@ -34,10 +34,15 @@ export function mountPointsIn(table: string): string[] {
   return table.split('\n').flatMap((line) => {
     const [device = '', point = '', type] = line.trim().split(/\s+/);
     if (device.startsWith('#') || !point.startsWith('/') || type === 'swap') return [];
-    return normalizePath(
-      point.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))),
-    );
+    return decodeMountPoint(point);
   });
+}
+
+/** Returns the path that a table of mounts has with octal escapes. */
+export function decodeMountPoint(point: string): string {
+  return normalizePath(
+    point.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))),
+  );
 }
 
 /**

@@ -79,7 +79,7 @@ async function expectedPoints(table: string): Promise<string[]> {
 }
 
 /** Resolves the symlinks in the part of a path that exists. */
-function resolved(path: string): Promise<string> {
+export function resolved(path: string): Promise<string> {
   const parent = join(path, '..');
   return realpath(path).catch(async () =>
     parent === path ? path : join(await resolved(parent), path.slice(parent.length)),

@@ -45,6 +45,7 @@ import { containerNetworkOf, controlAddress, needsMesh, portOf } from '#plan/net
 import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { needsUser, processUserOf } from '#plan/grants/process-users.ts';
 import { whyHeld, whyUnchecked } from '#plan/volumes/new-database.ts';
+import { withNewDatabases } from '#plan/volumes/unions.ts';
 import { driverOff } from './local-instances.ts';
 import { exposureOf, isTrialDue, trialSpecOf } from './trial.ts';
 import { withoutUndefined, unlessEmpty } from '#model/core/json.ts';
@@ -516,7 +517,7 @@ export function unitSpecOf(snapshot: NodeSnapshot, work: LocalInstance, network:
     envFile: run.env_file,
     secrets: run.secrets && unitSecretsOf(run, secretsDirectoryOf(snapshot.secrets.root, name)),
     user: run.user,
-    volumes: volumesOf(run, assignment),
+    volumes: withNewDatabases(volumesOf(run, assignment), assignment),
     imageVolumes: run.image_volumes === undefined ? undefined : { prefix: run.image_volumes, slot },
     volumePaths: run.volume_paths,
     ...portFieldsOf(snapshot, assignment, run, network),

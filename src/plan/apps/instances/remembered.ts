@@ -211,7 +211,17 @@ export function withEnded(desired: DesiredState, work: readonly LocalInstance[])
 
 type MemoryInput = Pick<
   NodeSnapshot,
-  'nowMs' | 'monotonicMs' | 'trustLevel' | 'busy' | 'engines' | 'networks' | 'waits' | 'mesh' | 'ended' | 'interrupted'
+  | 'nowMs'
+  | 'monotonicMs'
+  | 'trustLevel'
+  | 'busy'
+  | 'engines'
+  | 'networks'
+  | 'waits'
+  | 'mesh'
+  | 'ended'
+  | 'interrupted'
+  | 'lostPools'
 >;
 
 /** Returns the memory of each instance after this snapshot. Calls `random` once for each crashed unit. */
@@ -245,7 +255,7 @@ function memoryAfter(
   const probe = probeStateOf(instance, probeResult, monotonicMs);
   const probed = probe ? { ...instance, memory: { ...before, probe } } : instance;
   const isBusy = snapshot.busy.has(instanceKey(name));
-  const restarting = isEnding(instance) ? undefined : restartAfter(probed, monotonicMs, isBusy);
+  const restarting = isEnding(instance) ? undefined : restartAfter(probed, snapshot, isBusy);
 
   const memory = withoutUndefined<InstanceMemory>({
     ...drainAfter(snapshot, instance),

@@ -485,6 +485,7 @@ export const agentConditions = [
   'backup_target_low',
   'disk_read_only',
   'pool_unmounted',
+  'database_on_union',
   'copy_diverged',
   'second_writer',
   'second_writer_killed',
@@ -589,9 +590,12 @@ function* engineProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
   }
 }
 
-/** Yields the disks that are full, almost full or read-only, and the copies of volumes that have diverged. */
+/** They must leave room for the other conditions of the node. */
+const maxUnionDatabases = 4;
+
+/** Yields the disks that are full, almost full or read-only, the databases on unions, and the diverged copies. */
 function* storageProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
-  const { lowDisks = [], unusableDisks = [] } = snapshot;
+  const { lowDisks = [], unionDatabases = [], unusableDisks = [] } = snapshot;
   for (const { path, resource, target } of lowDisks) {
     if (target === undefined) yield ['disk_low', reasonOf('disk_low', { path, resource })];
     else yield ['backup_target_low', reasonOf('backup_target_low', { target, path, resource })];
@@ -601,6 +605,9 @@ function* storageProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
     if (problem === 'full') yield ['disk_full', reasonOf('no_space', { path })];
     else yield ['disk_read_only', reasonOf('disk_read_only', { path })];
   }
+
+  for (const database of unionDatabases.slice(0, maxUnionDatabases))
+    yield ['database_on_union', reasonOf('database_on_union', database)];
 
   for (const reason of divergedCopies(snapshot)) yield ['copy_diverged', reason];
 }

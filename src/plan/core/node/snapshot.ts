@@ -147,6 +147,18 @@ export interface TrustView {
   bundle: readonly string[];
 }
 
+/** A run of an app whose pool was unmounted. `unit`: as `runKey` returns it. */
+export interface LostPool {
+  unit: string;
+  pool: string;
+}
+
+/** A volume on a mergerfs union that has the files of a database. */
+export interface UnionDatabase {
+  service: string;
+  volume: string;
+}
+
 /** The issuer of a certificate. */
 export interface IssuerView {
   caId: string;
@@ -471,6 +483,8 @@ export interface NodeSnapshot {
   previousBindMounts?: readonly string[];
   /** The ids of this node's newest backups that their directory target no longer has. */
   lostBackups?: readonly string[];
+  lostPools?: readonly LostPool[];
+  unionDatabases?: readonly UnionDatabase[];
   secondWriters?: readonly SecondWriter[] | undefined;
   memory: ReadonlyMap<string, InstanceMemory>;
   /** Tasks of jobs (`service/instance`) whose unit was seen. */

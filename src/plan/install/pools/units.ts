@@ -1,7 +1,7 @@
 // The units with which systemd unlocks and mounts a pool. They run no program of PhotonCloud. Pure.
 // Guarantees: the union is mounted only while all its disks are. No boot waits for a pool: a service mounts it
 // whenever its disks are there. At a shutdown, it is unmounted after the apps, as any local file system is.
-import { poolPaths, unionPathOf } from '#model/volumes/pool-paths.ts';
+import { poolPaths, unionNameOf, unionPathOf } from '#model/volumes/pool-paths.ts';
 import type { MachinePool, PoolDisk } from './disks.ts';
 
 export interface PoolUnit {
@@ -117,8 +117,10 @@ export function unionUnits(pool: MachinePool): PoolUnit[] {
       What: branchListOf(pool),
       Where: unionPathOf(pool.name),
       Type: 'fuse.mergerfs',
-      Options: `${unionOptions},fsname=${pool.name}`,
+      Options: `${unionOptions},fsname=${unionNameOf(pool.name)}`,
       LazyUnmount: 'yes',
+      // Otherwise mergerfs would continue for the running containers, with the files of the remaining disks.
+      ForceUnmount: 'yes',
       // mergerfs takes the user id of its caller, who may not pass the directories above a volume. With this, it keeps
       // its capabilities, and the kernel alone checks the caller's permissions.
       SecureBits: 'no-setuid-fixup',

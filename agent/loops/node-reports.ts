@@ -138,6 +138,7 @@ export class NodeReports implements Part {
         memoryBytes,
         platform,
         containerEngine: reportedEngineOf(this.#options.context.config.docker),
+        hasUsernsRemap: this.#warnings?.value?.hasUsernsRemap ?? node.has_userns_remap,
         conditions,
         address,
         images,

@@ -147,6 +147,7 @@ class LatestAnswer<T> {
 export interface EngineWarnings {
   liveRestore: boolean;
   missingLimits: string[];
+  hasUsernsRemap?: boolean;
 }
 
 export interface Machine {
@@ -239,6 +240,7 @@ export class Observer {
     return {
       liveRestore: all.every((engine) => engine.liveRestore),
       missingLimits: [...new Set(all.flatMap((engine) => engine.missingLimits))],
+      hasUsernsRemap: all.some((engine) => engine.hasUsernsRemap),
     };
   }
 

@@ -56,3 +56,18 @@ test('rsync translates owners and ACLs to a plain machine, and to another remapp
   await copy('plain', 'other', [undefined, await openUserNamespace({ uid: 100_000, gid: 100_000 })]);
   assert.equal(describe('other'), '100000:100000 755\n100070:100071 4640\nuser:100033:r--\n');
 });
+
+test("the file of a machine's own user arrives on a plain machine with the id that the guide names", async (t) => {
+  sh('mkdir mixed mixed-copy; touch mixed/file; chown 1000:1000 mixed/file');
+  const rsync = new Rsync(`${dir}/rsync`);
+  const [out, into] = duplexPair();
+  const userNamespace = await remapped();
+  await Promise.all([
+    rsync.receive(into, { copy: copyAt('mixed-copy'), signal: t.signal }),
+    rsync.send(out, [], { copy: copyAt('mixed'), signal: t.signal, userNamespace }),
+  ]);
+  assert.equal(sh('stat -c %u:%g mixed-copy/file'), '201000:301000\n');
+
+  sh('chown -R --from=201000 1000 mixed-copy; chown -R --from=:301000 :1000 mixed-copy');
+  assert.equal(sh('stat -c %u:%g mixed-copy/file'), '1000:1000\n');
+});

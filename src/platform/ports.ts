@@ -144,7 +144,7 @@ export interface Engine {
   /** For messages, such as `the Docker engine`. */
   readonly title: string;
   /** Fails if the engine is unreachable. `missingLimits`: resource limits that its units run without. */
-  info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }>;
+  info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[]; hasUsernsRemap?: boolean }>;
   /** Units with the labels of this cluster and node, in any state. A failure means unknown, never empty. */
   list(): Promise<Unit[]>;
   /** Whether it wrote its firewall rules with nftables instead of iptables, as of the last `list`. */

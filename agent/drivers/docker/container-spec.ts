@@ -12,6 +12,7 @@ import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Publication, Run } from '#model/core/generated.ts';
 import type { FileMount, UnitCheck } from '#plan/core/unit.ts';
+import { settingAgainstRemap } from '#plan/volumes/id-remap.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings, EndpointSettings } from 'dockerode';
 import { isNetworkFile } from '#model/apps/joins.ts';
 import { pinsDirectory } from './pins.ts';
@@ -397,11 +398,10 @@ export function orderOf(labels: Record<string, string>): string | undefined {
 
 /** Throws `policy_refused` if a container needs rights or namespaces of the machine, which a remapped one can't have. */
 export function refuseHostNamespaces({ container = {} }: UnitSpec): void {
-  const shared = (['network', 'pid', 'ipc'] as const).find((field) => container[field] === 'host');
-  const setting = container.privileged ? 'run.privileged' : shared && `run.${shared}: host`;
+  const setting = settingAgainstRemap(container);
   if (setting)
     throw new PhotonError('policy_refused', `Docker on this node has userns-remap, which does not allow ${setting}`, {
-      next: 'Remove that setting, or choose a node without userns-remap with placement',
+      next: 'Remove that setting, or run it on a node without userns-remap',
     });
 }
 

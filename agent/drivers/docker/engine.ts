@@ -14,7 +14,7 @@ import {
   missingLimits,
 } from '#plan/apps/instances/engine-limits.ts';
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
-import { type IdRemap, idRemapOf } from '#plan/volumes/id-remap.ts';
+import { hasUsernsRemap, type IdRemap, idRemapOf } from '#plan/volumes/id-remap.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { BesideResult, FileMount, UnitNetwork } from '#plan/core/unit.ts';
@@ -284,14 +284,19 @@ export class DockerEngine implements ContainerEngine {
     void holdOpen(options.sharedFiles ?? []);
   }
 
-  async info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
+  async info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[]; hasUsernsRemap: boolean }> {
     try {
       const info = (await this.#queryClient.info()) as EngineInfo & {
         ServerVersion?: string;
         LiveRestoreEnabled?: boolean;
       };
       const { LiveRestoreEnabled: liveRestore, ServerVersion: version = 'unknown' } = info;
-      return { version, liveRestore: liveRestore === true, missingLimits: missingLimits(info) };
+      return {
+        version,
+        liveRestore: liveRestore === true,
+        missingLimits: missingLimits(info),
+        hasUsernsRemap: hasUsernsRemap(info),
+      };
     } catch (error) {
       throw engineError(error, 'read the version and features of Docker');
     }
@@ -487,7 +492,7 @@ export class DockerEngine implements ContainerEngine {
       throw new PhotonError('image_missing', `instance ${spec.labels.instance} names no image`, {
         next: 'Set run.image',
       });
-    if (idRemapOf(await this.#machineFacts())) refuseHostNamespaces(spec);
+    if (hasUsernsRemap(await this.#machineFacts())) refuseHostNamespaces(spec);
     await refuseDatabaseOnUnion(spec);
     const secretEnv = await readSecretEnv(spec, diskFiles, this.#options.ceiling);
     const { image } = spec;

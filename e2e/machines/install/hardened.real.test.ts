@@ -197,7 +197,7 @@ test('exec and the host network are refused with the reason, and a debug shell w
   await cluster.admin.apply([{ name: 'host', run: { image: busyboxImage, network: 'host' } }], '--allow-host-access');
   await waitFor('the refusal', async () => {
     const { stdout } = await cluster.admin.ctl(['why', 'host']);
-    assert.match(stdout, /has userns-remap, which does not allow run.network: host/);
+    assert.match(stdout, /Docker on first has userns-remap, which does not allow run.network: host/);
     return true;
   });
   await ctl('delete service host');
@@ -309,6 +309,13 @@ test('machines that join are hardened too, and a Docker with an image is not rem
     );
     await waitFor(`doctor on ${machine.name}`, () => machine.must('photoncloud-ctl doctor'));
   });
+});
+
+test('a container on the host network goes to the node without userns-remap', async () => {
+  const run = { image: busyboxImage, network: 'host', command: ['sleep', '3600'], init: true };
+  await cluster.admin.apply([{ name: 'host', replicas: 3, run }], wait, '--allow-host-access');
+  assert.equal(await plain.must('docker ps --quiet --filter label=photoncloud.service=host | wc -l'), '3\n');
+  await ctl('delete service host');
 });
 
 test('a node that is not hardened changes to the proxy, and its apps continue', async () => {

@@ -282,6 +282,10 @@ export type DevicePaths = string[];
  */
 export type ContainerEngine = string;
 /**
+ * Whether Docker has `userns-remap`, as the agent reports it. The node then gets no container that is privileged, or shares a namespace of the host.
+ */
+export type HasUsernsRemap = boolean;
+/**
  * `stream_close_delay`: websockets survive a change of routes. `proxy_protocol`: it reads that protocol. `trusted_proxies_strict`: it finds the client behind several proxies.
  */
 export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_proxies_strict';
@@ -5389,6 +5393,7 @@ export interface NodeReport {
     to: Ip;
   };
   container_engine?: ContainerEngine;
+  has_userns_remap?: HasUsernsRemap;
   /**
    * Drivers that the agent runs.
    *
@@ -5812,6 +5817,7 @@ export interface Node {
   system?: System;
   devices?: DevicePaths;
   container_engine?: ContainerEngine;
+  has_userns_remap?: HasUsernsRemap;
   /**
    * Drivers that this node's agent runs; absent until an agent has reported them.
    *

@@ -85,6 +85,10 @@ export const placementReasons = {
     { node: 'text', driver: 'text' },
     ({ node, driver }) => `${node} does not run the driver ${driver}`,
   ),
+  userns_excludes: fact(
+    { node: 'text', setting: 'text' },
+    ({ node, setting }) => `Docker on ${node} has userns-remap, which does not allow ${setting}`,
+  ),
   policy_excludes: fact(
     { node: 'text', rule: 'text', value: 'text' },
     ({ node, rule, value }) => `the policy of ${node} refuses ${value} (policy.${rule})`,

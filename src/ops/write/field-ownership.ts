@@ -80,6 +80,7 @@ const owners: {
     wireguard: 'agent',
     drivers: 'agent',
     container_engine: 'agent',
+    has_userns_remap: 'agent',
     policy: 'agent',
     trusted_cas: 'agent',
     images: 'agent',

@@ -13,6 +13,7 @@ import { describeShare, type Share } from '#model/placement/shares.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/grants/node-policy.ts';
+import { settingAgainstRemap } from '#plan/volumes/id-remap.ts';
 import { usesCopy } from '#plan/volumes/mounts.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import { exceededShare } from './node-shares.ts';
@@ -74,6 +75,14 @@ export const filters = {
     lack: ({ driver }) => `run the driver ${driver} (the agent there has ${driver}.enabled = false)`,
     explain: ({ view }, { driver }) => reasonOf('driver_missing', { node: view.id, driver }),
     relax: (search) => changeNodes(search, ({ node: { drivers: _drivers, ...node } }) => ({ node })),
+  },
+  userns: {
+    scope: 'service',
+    fits: ({ node }, { run }) => remapRefusal(node, run) === undefined,
+    lack: ({ run }) => `allow ${settingAgainstRemap(run)} (Docker there has userns-remap)`,
+    explain: ({ view }, { run }) =>
+      reasonOf('userns_excludes', { node: view.id, setting: settingAgainstRemap(run) ?? '' }),
+    relax: (search) => changeNodes(search, ({ node: { has_userns_remap: _remap, ...node } }) => ({ node })),
   },
   policy: {
     scope: 'service',
@@ -297,6 +306,11 @@ function viewForRequest({ ignoresIntent }: PlacementRequest, view: NodeView): No
 /** Checks whether the node's agent reports that it does not run a driver. Without a report, the node passes. */
 export function lacksDriver({ drivers }: Pick<Node, 'drivers'>, driver: DriverName): boolean {
   return drivers !== undefined && !drivers.includes(driver);
+}
+
+/** Returns the setting of a container that the node's Docker does not allow, because it has userns-remap. */
+export function remapRefusal(node: Pick<Node, 'has_userns_remap'>, run: Run): string | undefined {
+  return node.has_userns_remap && abilitiesOf(run).isContainer ? settingAgainstRemap(run) : undefined;
 }
 
 /** Returns why a module can't run if no node has its driver, which is off by default. */

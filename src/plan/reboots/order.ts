@@ -13,7 +13,7 @@ import { createContext, type PlanContext } from '#plan/placement/context.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
 import { type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
 import { isPlaceable } from '#plan/nodes/node-health.ts';
-import { lacksDriver, lacksImage } from '#plan/placement/filters.ts';
+import { lacksDriver, lacksImage, remapRefusal } from '#plan/placement/filters.ts';
 import { allows } from '#plan/placement/constraints.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known } from '#plan/core/finding.ts';
@@ -239,7 +239,8 @@ function canMove(context: PlanContext, from: Node, { instance, record, service }
       !(isPlaceable(view) || (isRebooting(node) && node.reboot?.intent === 'active'))
     )
       return false;
-    return allows(placement, node) && !lacksDriver(node, driverOfRun(run)) && !lacksImage(node, run, senders);
+    const canRun = !lacksDriver(node, driverOfRun(run)) && remapRefusal(node, run) === undefined;
+    return allows(placement, node) && canRun && !lacksImage(node, run, senders);
   });
 }
 

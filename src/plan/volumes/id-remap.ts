@@ -1,4 +1,5 @@
 // Docker's userns-remap: the users of containers have other ids on the machine, and so have their files.
+import type { Run } from '#model/core/generated.ts';
 
 /** The ids that root in a container has on the machine. Those of the other users and groups follow them. */
 export interface IdRemap {
@@ -9,12 +10,23 @@ export interface IdRemap {
 /** How many users, and how many groups, Docker gives to containers by default. */
 const remappedIds = 65_536;
 
+/** Checks whether Docker has any remapping, by its response to `GET /info`. */
+export const hasUsernsRemap = (info: { SecurityOptions?: string[] }): boolean =>
+  info.SecurityOptions?.includes('name=userns') === true;
+
+/** Returns a setting of a container that needs rights or namespaces of the machine, which a remapped one can't have. */
+export function settingAgainstRemap(run: Pick<Run, 'ipc' | 'network' | 'pid' | 'privileged'>): string | undefined {
+  if (run.privileged) return 'run.privileged';
+  const shared = (['network', 'pid', 'ipc'] as const).find((field) => run[field] === 'host');
+  return shared && `run.${shared}: host`;
+}
+
 /**
  * Returns the remapping from Docker's response to `GET /info`, whose data directory then ends with the ids of root.
  * Returns undefined without one, and if root becomes a login user: the other ids then do not follow it.
  */
 export function idRemapOf(info: { DockerRootDir?: string; SecurityOptions?: string[] }): IdRemap | undefined {
-  if (!info.SecurityOptions?.includes('name=userns')) return undefined;
+  if (!hasUsernsRemap(info)) return undefined;
   const [, uid = 0, gid = 0] = (/\/(\d+)\.(\d+)$/.exec(info.DockerRootDir ?? '') ?? []).map(Number);
   return uid >= remappedIds && gid >= remappedIds ? { uid, gid } : undefined;
 }

@@ -457,6 +457,7 @@ export interface NodeFacts {
   platform?: Platform;
   /** Absent for Docker. */
   containerEngine?: string | undefined;
+  hasUsernsRemap?: boolean | undefined;
   /** Port of the agent's API; absent if it serves none. */
   apiPort?: number;
   /** Ids of the images that users have pushed. */
@@ -734,6 +735,7 @@ export function nodeReport(
     moved: movedAddress(facts.address),
     drivers: enabledDrivers(snapshot),
     container_engine: facts.containerEngine,
+    has_userns_remap: facts.hasUsernsRemap || undefined,
     policy: snapshot.policy,
     api_port: facts.apiPort,
     ingress_revision: ingressRevisionOf(snapshot, before.ingress_revision),

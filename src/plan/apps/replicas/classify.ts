@@ -8,7 +8,7 @@ import { explain } from '#model/explain/reasons.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { haveFences, stopsInMs } from '#plan/nodes/disconnect.ts';
 import { isInDoubt } from '#plan/nodes/node-health.ts';
-import { lacksDriver, lacksImage, markedCopyOn, nodePolicyRefusal } from '#plan/placement/filters.ts';
+import { lacksDriver, lacksImage, markedCopyOn, nodePolicyRefusal, remapRefusal } from '#plan/placement/filters.ts';
 import { whyApart } from '#plan/placement/joins.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
 import { excludes } from '#plan/placement/constraints.ts';
@@ -191,6 +191,10 @@ function classifyUnfitNode(managed: ManagedService, view: InstanceView, node: No
   const driver = assignedDriver(view);
   if (!view.ready && run !== undefined && lacksDriver(node, driver))
     return leavesUnlessBound(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
+
+  const setting = view.ready ? undefined : remapRefusal(node, run ?? {});
+  if (setting !== undefined)
+    return leavesUnlessBound(managed, view, 'unstartable', `userns-remap on node ${id} does not allow ${setting}`);
 
   if (reasonCode === 'image_missing') {
     const withoutImage = classifyMissingImage(managed, view, node);

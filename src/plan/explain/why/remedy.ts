@@ -46,6 +46,7 @@ const order: readonly PlacementFilter[] = [
   'marks',
   'max_per_node',
   'driver',
+  'userns',
   'policy',
   'architecture',
   'affinity',
@@ -103,6 +104,8 @@ function adviceOnFilter(
       return advise`${adviceOnNodes(nodes.map(({ view }) => view))}; or ${leave ?? 'add a node that fits'}`;
     case 'driver':
       return adviceOn('driver_off');
+    case 'userns':
+      return advise`add a node without userns-remap, or remove that setting: ${editCommand('service', search.request.service)}`;
     case 'policy':
       return adviceOn('policy_refused', {}, { rule: nodePolicyRefusal(nodes[0]?.node ?? {}, search.request)?.rule });
     case 'bound':

@@ -90,6 +90,9 @@ test('a window waits for the end of a critical problem, updates each machine, an
   await onAll([one, two], (machine) => publish(machine, 2));
   await cluster.admin.tryApply([{ ...holderOf('stuck'), placement: { roles: ['missing'] } }]);
   await one.waitFor('the critical problem', async () => /critical/i.test(await problems()));
+  // If the machines had updated in the minute of its opening, the window would have missed nothing.
+  const updatedMs = Date.parse((await nodeOne()).os_update?.update ?? '');
+  await one.waitFor('the next minute', async () => new Date().setUTCSeconds(0, 0) > updatedMs);
   await openWindow();
   await alertAbout('has not started its updates: the cluster had a critical problem');
   assert.deepEqual([await installed(one), await installed(two)], ['1 installed', '1 installed']);

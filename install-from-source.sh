@@ -27,7 +27,7 @@ if [ -d /etc/pve ] && grep -q 0 /proc/sys/net/ipv4/ip_forward; then
 echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; sysctl net.ipv4.ip_forward=1'
 fi
 free_mb=$(awk '/^(MemAvailable|SwapFree):/ { kib += $2 } END { print int(kib * 1024 / 1e6) }' /proc/meminfo)
-[ "$free_mb" -ge 700 ] || refuse "the build needs 700 MB of free memory or swap, and this machine has $free_mb MB.
+[ "$free_mb" -ge 750 ] || refuse "the build needs 750 MB of free memory or swap, and this machine has $free_mb MB.
 Add swap, or build on another computer: see \"Get a package\" in docs/getting-started/install.md"
 
 cd "$(dirname "$(readlink -f "$0")")"

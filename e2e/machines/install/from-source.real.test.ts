@@ -47,7 +47,7 @@ before(async () => {
   const { stdout: input } = spawn('sh', ['-c', archive], { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] });
   await server.must('chmod 700 ~; mkdir ~/photoncloud; tar --extract --directory ~/photoncloud', { user, input });
   // The limit also counts the programs of the system.
-  if (hasControllers) server.limitMemory(750e6);
+  if (hasControllers) server.limitMemory(800e6);
 });
 after(async () => {
   await site?.stop();

@@ -45,8 +45,6 @@ const ports = { store, clock: systemClock, random: systemRandom, log: silentLog,
 const { privateKey: publicKey, privateKeyPem: key } = generateKey();
 let pki: CompanyPki;
 let ca: Authorities;
-/** It has no name constraint. */
-let openCa: Authorities;
 let authorities: CaDirectory;
 let api: Api;
 let url: string;
@@ -69,13 +67,8 @@ before(async () => {
     .answer(requestAuthority(clusterId, caKey), { extensions })
     .map((file) => new X509Certificate(readFileSync(file)));
   ca = await externalGeneration(answer, { clusterId, key: caKey, names: ['127.0.0.1'], now });
-  const openKey = generateKey().privateKey;
-  const openAnswer = pki
-    .answer(requestAuthority(clusterId, openKey), {})
-    .map((file) => new X509Certificate(readFileSync(file)));
-  openCa = await externalGeneration(openAnswer, { clusterId, key: openKey, names: ['127.0.0.1'], now });
   // The controller must start beside a previous CA that has expired.
-  for (const authorities of [createAuthorities({ clusterId, now: now - 4000 * dayMs }), openCa, ca])
+  for (const authorities of [createAuthorities({ clusterId, now: now - 4000 * dayMs }), ca])
     await saveAuthorities(caDir, authorities);
   await addMasterKey(store, clusterId, caDir);
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(now) });
@@ -206,24 +199,6 @@ test("the PKI's clients accept no route as the API, the dashboard or the store",
         name,
       );
   assert.equal(await refusalOf(await routeOf('*.d.corp.example'), pki.root.certPem, 'shop.d.corp.example'), undefined);
-});
-
-test('a CA without a name constraint signs only the routes below the base domain', async () => {
-  const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) };
-  const hosts = ['shop.apps.corp.example', 'apps.corp.example', 'myapps.corp.example', '*.corp.example', 'bank.com'];
-  const trustedHosts = async (): Promise<string[]> => {
-    const trusted: string[] = [];
-    for (const host of hosts)
-      if ((await refusalOf(await routeOf(host), pki.root.certPem, host.replace('*', 'mail'))) === undefined)
-        trusted.push(host);
-    return trusted;
-  };
-  await put(keyOf(clusterId, 'ca'), firstRecord([openCa], undefined, Date.now()));
-
-  await put(keyOf(clusterId, 'cluster'), meta);
-  assert.deepEqual(await trustedHosts(), []);
-  await put(keyOf(clusterId, 'cluster'), { ...meta, base_domain: 'apps.corp.example' });
-  assert.deepEqual(await trustedHosts(), ['shop.apps.corp.example']);
 });
 
 test("after the PKI's certificate has expired, only its own clients refuse the cluster", async () => {

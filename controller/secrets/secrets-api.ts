@@ -59,7 +59,7 @@ import { runTrial, type TrialOptions } from './trials.ts';
 import { denied } from '#controller/certificates/sign.ts';
 import { digestsFor } from './tag-digests.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
-import { mayCertify, permitsAllDomains } from '#pki/ca/external.ts';
+import { mayCertify } from '#pki/ca/external.ts';
 import type { Authority } from '#pki/ca/issue.ts';
 import { createRouteCa, issueForRoute, readRouteCa, renewRouteCa } from '#pki/ca/route-ca.ts';
 import { rotateBeforeMs } from '#plan/certificates/lifetime.ts';
@@ -199,7 +199,7 @@ export class SecretsApi {
 
   /**
    * Gives an ingress node what one of its routes needs, in base64: a secret, or for a request with `host`, a new TLS
-   * certificate. An external CA signs that if it may, and otherwise the
+   * certificate. An external CA signs that if it may, unless the host is one of the cluster's own; otherwise the
    * internal CA does. The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`.
    */
   async ofRoute(nodeId: string, asked: RouteSecretRequest): Promise<RouteSecretAnswer> {
@@ -223,7 +223,7 @@ export class SecretsApi {
       throw denied(`the node ${nodeId} has asked for too many certificates`);
     const internal = await this.#internalCa();
     const external = await this.#externalCa();
-    const issuer = external && (await this.#maySignRoute(external, host)) ? external : internal;
+    const issuer = external && mayCertify(external, host) && !(await this.#isOwnHost(host)) ? external : internal;
     const certificate = issueForRoute(issuer, { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
     const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
     const outcome = await audit.commit({ writes: [] }, [
@@ -264,22 +264,16 @@ export class SecretsApi {
   }
 
   /**
-   * Checks whether an external CA may sign the host of a route. Deployers choose that, so the PKI or an operator must
-   * have given its domain to the cluster. The certificate must not pass for the API, the dashboard or the store, as
-   * browsers and Go can't tell.
+   * Checks whether a certificate for a route's host would pass for the API, the dashboard or the store. Browsers and Go
+   * can't tell.
    */
-  async #maySignRoute(external: Authority, host: string): Promise<boolean> {
-    if (!mayCertify(external, host)) return false;
-
+  async #isOwnHost(host: string): Promise<boolean> {
     const [controllers, meta] = await Promise.all([
       getRecords(this.#options, 'controller'),
       getRecord(this.#options, 'cluster'),
     ]);
-    const isBelowBase = meta?.base_domain !== undefined && host.endsWith(`.${meta.base_domain}`);
-    if (permitsAllDomains(external) && !isBelowBase) return false;
-
     const announced = hostsOfUrls(controllers.flatMap(({ api, endpoints }) => [...api, ...endpoints]));
-    return !['localhost', ...announced, meta?.dashboard_host ?? []].flat().some((own) => matchesHost(host, own));
+    return ['localhost', ...announced, meta?.dashboard_host ?? []].flat().some((own) => matchesHost(host, own));
   }
 
   /** Counts a request of this size against the rate limit that all deployers share. Throws `too_many_requests`. */

@@ -47,7 +47,6 @@ before(async () => {
   pki = new CompanyPki();
   const machines = [{ roles: 'ingress' }, { labels: 'app=web' }] as const;
   cluster = await installCluster({ name: 'external-ca', machines, prepare, flags: '--signed-ca /root/signed.pem' });
-  await cluster.first.must('photoncloud-ctl domain base set internal');
   const routes = [{ host: 'web.example' }, { host: 'web.internal', tls: 'internal' }];
   await cluster.admin.apply([
     { ...policyOf('*', 'web', 'strict', true), environment: 'prod' },

@@ -6,6 +6,7 @@ import type { CaStatus } from '#ops/certificates/ca.ts';
 import { listGenerations } from '#pki/ca/authority.ts';
 import { generationFacts } from '#pki/ca/authority-record.ts';
 import { closeRequest, describeRequest, refuseOpenRequest, writeRequest } from '#pki/ca/ca-request.ts';
+import { constraintWarnings } from '#pki/ca/external.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type AuthorityRecord, signingCa } from '#plan/certificates/ca-record.ts';
 import { hostsOfUrls } from '#plan/network/wireguard/addresses.ts';
@@ -63,7 +64,10 @@ export async function rotateCa(context: Context, options: RotationOptions): Prom
     ? signedGeneration(context, options, { files, known, names: await apiNames(context) })
     : nextGeneration(context, options, known));
   await recordGeneration(generation, (facts) => context.ops.startCaRotation(facts));
-  if (files) await closeRequest(options);
+  if (files) {
+    await closeRequest(options);
+    printWarnings(context, { warnings: constraintWarnings(generation.authorities.issuing) });
+  }
   printResult(context, generationFields(generation), () => {
     terminal.out(`the next CA is published; it signs once every node trusts it\n`);
     printGeneration(context, generation);

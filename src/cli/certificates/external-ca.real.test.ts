@@ -59,6 +59,7 @@ async function bed(...flags: string[]) {
     record,
     rotate,
     request,
+    printed: context.printed,
     csr: await request(),
     keyFile: join(dir, 'ca-request/private.key'),
     next: async () => loadGeneration(join(caDir, nextCa(await record())?.ca_id ?? '')),
@@ -113,6 +114,18 @@ test('the answer may have any order, DER, text between the blocks, other certifi
     [issuing.certPem, issuing.externalRootPem],
     [readFileSync(signed, 'utf8') + pki.issuer.certPem, pki.root.certPem],
   );
+});
+
+test('a CA that is not limited to a domain is accepted with a warning', async () => {
+  for (const [constraints, isWarned] of [
+    [[], true],
+    [['nameConstraints = critical, excluded;DNS:mail.corp.example'], true],
+    [['nameConstraints = critical, permitted;DNS:corp.example'], false],
+  ] as const) {
+    const { csr, printed, rotate } = await bed();
+    await rotate('--signed-ca', ...pki.answer(csr, { extensions: [...caExtensions(0), ...constraints] }));
+    assert.equal(/not limited to a domain/.test(printed.err), isWarned, constraints.join());
+  }
 });
 
 test('an RSA root may sign the request itself, and OpenSSL verifies the certificates strictly', async () => {

@@ -26,6 +26,7 @@ import { timestamp } from '#model/core/time.ts';
 import type { CreatedToken } from '#ops/nodes/tokens.ts';
 import { type Authorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { closeRequest } from '#pki/ca/ca-request.ts';
+import { constraintWarnings } from '#pki/ca/external.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { firstAdminName } from '#plan/access/users.ts';
 import type { Finding, Trouble } from '#plan/core/finding.ts';
@@ -150,6 +151,7 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   const createsCluster = changes.some(({ change }) => change === 'create_cluster');
   const isNew = !files.hasJoined && (backup !== undefined || createsCluster);
   run.externalCa = await readExternalCa(options, run, createsCluster);
+  if (run.externalCa) for (const warning of constraintWarnings(run.externalCa.issuing)) terminal.err(`${warning}\n`);
   const areFlagsChecked = isNew || (await checkFlags(host, options));
   if (printTroubles(terminal, troubles)) {
     terminal.err('Nothing was changed.\n');

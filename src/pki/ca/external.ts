@@ -67,13 +67,16 @@ export function mayCertify(authority: Authority, name: string): boolean {
 }
 
 /**
- * Checks whether the PKI has left the cluster's CA without a list of permitted domains. The lists of its issuers do not
- * count, because they cover the whole company.
+ * Returns a warning if the PKI has left the cluster's CA without a list of permitted domains. The lists of its issuers do
+ * not count, because they cover the whole company.
  */
-export function permitsAllDomains({ certPem }: Authority): boolean {
+export function constraintWarnings({ certPem }: Authority): string[] {
   // The authority's `certificate` is the anchor, which the cluster has signed itself.
   const [signed] = readCertificates(certPem);
-  return subtreesOf(signed && readCertificate(signed).nameConstraints, 'dns').permitted.length === 0;
+  if (subtreesOf(signed && readCertificate(signed).nameConstraints, 'dns').permitted.length > 0) return [];
+  return [
+    'warning: this CA is not limited to a domain, so any user who may deploy can serve any host name with a certificate that your company trusts. To prevent that, ask the PKI for a name constraint, such as permitted;DNS:apps.example.org',
+  ];
 }
 
 /** Returns the certificate of the key, then its issuers up to a root. */

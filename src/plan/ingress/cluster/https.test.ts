@@ -29,7 +29,7 @@ test('by default only the names that the ACME server can certify have HTTPS', ()
   assert.deepEqual(hostsOf(cluster), ['intranet acme', 'shop.com acme', 'shop.internal acme']);
 });
 
-test('the version of the internal CA changes with each external CA that signs and its base domain, and with no other CA', () => {
+test('the version of the internal CA changes with each external CA that signs, and with no other CA', () => {
   const cluster = serving({ host: 'shop.internal', tls: 'internal' });
   const at = '2026-12-01T00:00:00Z';
   const versions = [{ version: 'a'.repeat(16), created_at: at, created_by: 'anna' }];
@@ -44,8 +44,6 @@ test('the version of the internal CA changes with each external CA that signs an
   assert.equal(new Set(['a'.repeat(16), ...external]).size, 3);
   cluster.putText(cluster.key('secret', internalCa.scope, internalCa.name), '{}');
   assert.equal(httpsOf(cluster)?.internal_ca, external[1]);
-  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), base_domain: 'internal' });
-  assert.notEqual(httpsOf(cluster)?.internal_ca, external[1]);
 });
 
 test('a lost node stays a peer, and a node with an unverified address is none', () => {

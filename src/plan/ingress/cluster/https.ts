@@ -102,17 +102,16 @@ export function settleHttps(
 
 /**
  * Returns a version that changes with the issuers of `tls: internal`: the CA of the routes, and an external CA while it
- * signs, with the base domain, which may decide the hosts that it signs.
+ * signs.
  */
 function issuerVersion(context: PlanContext, published: string | undefined): string | undefined {
   const version = currentVersion(context, internalCa, published);
-  const { authorities, meta } = context.snapshot.tables;
-  const signing = authorities && signingCa(authorities.record);
-  if (!version || signing?.external_issuer === undefined) return version;
-  if (!meta) return published ?? version;
-
+  const record = context.snapshot.tables.authorities?.record;
+  const signing = record && signingCa(record);
   // Half of each, so that the result is the same if `version` is the published one.
-  return version.slice(0, 8) + sha256Hex(signing.ca_id + (meta.record.base_domain ?? '')).slice(0, 8);
+  return version && signing?.external_issuer !== undefined
+    ? version.slice(0, 8) + sha256Hex(signing.ca_id).slice(0, 8)
+    : version;
 }
 
 /**

@@ -127,6 +127,26 @@ test('a bind mount that another node reports with files is named before a restor
   assert.partialDeepStrictEqual(cluster.assignments('db'), [{ node_id: 'n1', copies: { '/srv/data': 'any' } }]);
 });
 
+test('a directory of the operating system is no copy', async () => {
+  const cluster = reportMissing(restored({ volumes: [], previous_bind_mounts: ['/dev/dri'] }));
+  const record = cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
+  cluster.put('volume', { ...record, sources: ['/srv/data', '/dev/dri'] }, 'db', '0');
+  await assert.rejects(bind(lose(cluster), 'n1', true), /reports no copy/);
+});
+
+test('a bind mount that the node does not report causes a warning, and needs force if it had a database', async () => {
+  const cluster = reportMissing(restored({ previous_bind_mounts: ['/srv/media'] }));
+  const record = cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
+  const bindWith = async (copy: string, force = false) => {
+    const sources = ['data', '/srv/media', '/srv/state', '/dev/dri'];
+    cluster.put('volume', { ...record, sources, copies: { data: 'first', '/srv/state': copy } }, 'db', '0');
+    return (await bindVolume(await contextOf(cluster), { slot: 'db/0', node: 'n1', force })).warnings.join('\n');
+  };
+  assert.match(await bindWith('second'), /^node n1 reports no data in \/srv\/state,.*$/);
+  await assert.rejects(bindWith('second.db'), /no data in \/srv\/state, which has a database/);
+  assert.match(await bindWith('second.db', true), /no data in \/srv\/state/);
+});
+
 test('a copy that the record of its node names is refused if the agent finds it missing or empty', async () => {
   const cluster = reportMissing(restored());
   change(cluster, 'n0', { volumes: ['data'] });

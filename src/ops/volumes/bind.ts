@@ -3,7 +3,7 @@
 // declared off.
 // Without `force`, no slot is bound to a node whose agent has not confirmed its data.
 import { type Advice, advise, commandFor } from '#model/core/advice.ts';
-import { runOfSlot } from '#model/volumes/mounts.ts';
+import { isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -138,6 +138,7 @@ async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Pr
       `${empty.join(', ')} is missing or empty on node ${binding.node}`,
       advise`See how to restore a backup, or to start empty: ${commandFor('explainSubject', { subject: slot.service })}`,
     );
+  warnings.push(...checkBindMounts(tables, records, binding));
   const changes = records.map(({ key, modRevision, record }) => {
     const { disks: _disks, ...withoutDisks } = withNewCopies(record, Object.keys(record.copies ?? {}));
     const disks = desiredDisks(tables, record);
@@ -151,6 +152,26 @@ async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Pr
   const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
   const revision = await commitAudited(context, { writes: changes.map(({ write }) => write) }, audited);
   return { kind: 'volume', id: binding.slot, changed: true, mod_revision: revision, warnings };
+}
+
+/**
+ * Returns a warning for each bind mount that the slots leave behind, and that their next node does not report. Without
+ * `force`, throws `invalid_argument` if one of them has a database.
+ */
+function checkBindMounts(tables: ClusterTables, records: readonly Entry<Volume>[], binding: Binding): string[] {
+  const { force, node } = binding;
+  const reported = tables.nodes.get(node)?.record.previous_bind_mounts ?? [];
+  const leaving = records.map(({ record }) => record).filter((record) => record.node_id !== node);
+  const unreported = [...new Set(leaving.flatMap(({ sources }) => sources))].filter(
+    (source) => source.startsWith('/') && !isMachineFile(source) && !reported.includes(source),
+  );
+  const database = unreported.find((path) => leaving.some((record) => isCopyOfDatabase(record, path)));
+  if (database !== undefined && !force)
+    throw refusalOf(binding.slot)(
+      `node ${node} reports no data in ${database}, which has a database`,
+      advise`If you have checked the data on that machine: ${commandFor('bindVolume', { ...binding, force: true })}`,
+    );
+  return unreported.map((path) => `node ${node} reports no data in ${path}, so the app may start without its files`);
 }
 
 function refusalOf(id: string): (why: string, next: string | Advice) => PhotonError {

@@ -63,7 +63,8 @@ export function conflictsOn({ liveNodes, volumes }: DataFacts, { sources }: Volu
  * identity.
  */
 export function adoptableOn(facts: DataFacts, record: Volume, node: Node): string[] {
-  const reported = [...(node.volumes ?? []), ...(node.previous_bind_mounts ?? [])];
+  const paths = (node.previous_bind_mounts ?? []).filter((path) => !isMachineFile(path));
+  const reported = [...(node.volumes ?? []), ...paths];
   const unmarkedCopies = record.sources.filter(
     (source) => reported.includes(source) && !node.marked_volumes?.includes(source),
   );

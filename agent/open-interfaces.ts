@@ -53,7 +53,7 @@ import { createMeasure, engineDiskOf, storageOf, unusableDisksOf } from '#agent/
 import { measureMtu } from '#agent/nodes/network-paths.ts';
 import { findLowDisks } from '#agent/volumes/low-disks.ts';
 import { findLostBackups } from '#agent/volumes/saved-backups.ts';
-import { findPreviousBindMounts } from '#agent/volumes/used-paths.ts';
+import { previousBindMountFinder } from '#agent/volumes/used-paths.ts';
 import { UsageMeter } from '#agent/explain/usage/meter.ts';
 import { createKernelMemory } from '#agent/apps/memory/kernel.ts';
 import { startThrashGuard } from '#agent/apps/memory/thrash-guard.ts';
@@ -128,7 +128,7 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     unusableDisks: () => unusableDisksOf(config.data_dir, drivers),
     measureMtu,
     lowDisks: (bindMounts) => findLowDisks(config, [...storageOf(drivers), ...bindMounts]),
-    previousBindMounts: (bindMounts) => findPreviousBindMounts(config.data_dir, bindMounts),
+    previousBindMounts: previousBindMountFinder(config.data_dir, clock),
     lostBackups: () => findLostBackups(config.data_dir),
     readMountinfo: (pid) => readKernelFile(`/proc/${pid}/mountinfo`),
 

@@ -1,11 +1,12 @@
 // Notices a disk that is almost full, or to which the agent or an engine can't write, before an action fails on it.
 // Also finds the data that earlier instances have left in bind mounts, and the backups that a directory has lost.
 // On mergerfs unions, it finds the apps that have lost their pool, or have a database there.
-// Guarantees: a disk that hangs delays no pass.
+// Guarantees: a disk that hangs delays no pass. A file server that hangs blocks one of the agent's four threads for files.
 import { sameJson } from '#model/core/json.ts';
 import { dataVolumes, runOfSlot } from '#model/volumes/mounts.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
@@ -43,17 +44,20 @@ export class DiskWatch implements Part {
   /** Starts to poll the disks, and reports each change. */
   start(): void {
     const { lostBackups, lowDisks, previousBindMounts, readMountinfo, unusableDisks } = this.#options;
-    // Apart, so that a backup target on a hung file server hides no unusable disk.
+    // The looks that can reach a file server take turns. The others are apart, so that a hung one hides nothing else.
+    const mutex = new KeyedMutex();
+    const inTurn = <T>(find: () => Promise<T>): Promise<T> => mutex.take('file servers', find);
+
     if (unusableDisks) this.#poll('unusableDisks', unusableDisks);
-    if (lowDisks) this.#poll('lowDisks', () => lowDisks(this.#bindMounts()));
-    if (lostBackups) this.#poll('lostBackups', lostBackups, backupsEveryMs);
+    if (lowDisks) this.#poll('lowDisks', () => inTurn(() => lowDisks(this.#bindMounts())));
+    if (lostBackups) this.#poll('lostBackups', () => inTurn(lostBackups), backupsEveryMs);
     if (previousBindMounts)
       this.#poll('previousBindMounts', async () => (this.#assignments ? previousBindMounts(this.#bindMounts()) : []));
     if (!readMountinfo) return;
 
     const unions = new UnionWatch(this.#options);
     this.#poll('lostPools', () => unions.lostPools(this.#work));
-    this.#poll('unionDatabases', () => unions.databases(this.#work));
+    this.#poll('unionDatabases', () => inTurn(() => unions.databases(this.#work)));
   }
 
   follow({ snapshot, work }: PassResult): void {

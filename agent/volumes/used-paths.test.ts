@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempDisposableSync, rmSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { pathsOf } from '#agent/config/config.ts';
-import { findPreviousBindMounts } from './used-paths.ts';
+import { previousBindMountFinder } from './used-paths.ts';
 
 test('a bind mount is reported once no instance has it, and only while it is a directory with files', async () => {
   using scratch = mkdtempDisposableSync(`${tmpdir()}/photoncloud-paths-`);
@@ -14,8 +14,17 @@ test('a bind mount is reported once no instance has it, and only while it is a d
   for (const path of [`${full}/photo`, file]) writeFileSync(path, 'data');
   writeFileSync(pathsOf(dataDir).usedPaths, 'damaged');
 
-  assert.deepEqual(await findPreviousBindMounts(dataDir, paths), []);
-  assert.deepEqual(await findPreviousBindMounts(dataDir, []), [full]);
+  let nowMs = 0;
+  const find = previousBindMountFinder(dataDir, { monotonic: () => nowMs });
+  assert.deepEqual(await find(paths), []);
+  assert.deepEqual(await find([]), [full]);
+
   rmSync(`${full}/photo`);
-  assert.deepEqual(await findPreviousBindMounts(dataDir, []), []);
+  assert.deepEqual(await find([]), [full], 'the disk may sleep until the next look');
+  nowMs += 3_600_000;
+  assert.deepEqual(await find([]), []);
+
+  await find([empty]);
+  writeFileSync(`${empty}/photo`, 'data');
+  assert.deepEqual(await find([]), [empty], 'a path that was used again gets a look at once');
 });

@@ -1,29 +1,45 @@
 // Remembers the paths of the machine that instances have mounted for writing. No engine lists them, and a restored
 // cluster may not know that data has moved there.
-import { stat } from 'node:fs/promises';
+// Guarantees: looks into a path when its last instance has left, and then once an hour.
 import { pathsOf } from '#agent/config/config.ts';
 import { parseJson } from '#model/core/json.ts';
+import type { Clock } from '#platform/ports.ts';
+import { runTool } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { isEmptyDirectory } from './find-copy.ts';
 
 /** The limit of the schema. */
 const maxPaths = 256;
+/** Each look starts a sleeping disk, or mounts an automount. */
+const lookEveryMs = 3_600_000;
 
 /**
- * Notes the `current` bind mounts, and returns the earlier ones that are directories with files. Never rejects, even if
- * the note can't be read or written.
+ * Returns a function that notes the `current` bind mounts, and returns the earlier ones that are directories with files.
+ * It never rejects, even if the note can't be read or written.
  */
-export async function findPreviousBindMounts(dataDir: string, current: readonly string[]): Promise<string[]> {
-  const noted = await notePaths(pathsOf(dataDir).usedPaths, current).catch(() => []);
-  const withFiles: string[] = [];
-  for (const path of noted) if (!current.includes(path) && (await hasFiles(path))) withFiles.push(path);
-  return withFiles.sort();
+export function previousBindMountFinder(
+  dataDir: string,
+  clock: Pick<Clock, 'monotonic'>,
+): (current: readonly string[]) => Promise<string[]> {
+  const looks = new Map<string, { atMs: number; hasFiles: boolean }>();
+  return async (current) => {
+    const noted = await notePaths(pathsOf(dataDir).usedPaths, current).catch(() => []);
+    const previous = noted.filter((path) => !current.includes(path));
+    for (const path of looks.keys()) if (!previous.includes(path)) looks.delete(path);
+
+    for (const path of previous) {
+      const last = looks.get(path);
+      if (last && clock.monotonic() - last.atMs < lookEveryMs) continue;
+      const found = await hasFiles(path).catch(() => last?.hasFiles === true);
+      looks.set(path, { atMs: clock.monotonic(), hasFiles: found });
+    }
+    return previous.filter((path) => looks.get(path)?.hasFiles).sort();
+  };
 }
 
 /** Adds paths to the file, which keeps the latest ones, and returns all of them. */
 async function notePaths(file: string, paths: readonly string[]): Promise<string[]> {
   const parsed = parseJson((await diskFiles.read(file)) ?? '');
-  const noted = Array.isArray(parsed) ? parsed.filter((path) => typeof path === 'string') : [];
+  const noted = Array.isArray(parsed) ? parsed.filter((path) => typeof path === 'string' && path.startsWith('/')) : [];
   const latest = paths.slice(0, maxPaths);
   if (latest.every((path) => noted.includes(path))) return noted;
 
@@ -32,7 +48,8 @@ async function notePaths(file: string, paths: readonly string[]): Promise<string
   return all;
 }
 
+/** Asks another process, which a hung file server can block in place of a thread of the agent. Rejects if it hangs. */
 async function hasFiles(path: string): Promise<boolean> {
-  const stats = await stat(path).catch(() => undefined);
-  return stats?.isDirectory() === true && !(await isEmptyDirectory(path));
+  const search = ['-mindepth', '1', '-maxdepth', '1', '!', '-name', 'lost+found', '-print', '-quit'];
+  return (await runTool('find', ['-H', path, ...search])).out !== '';
 }

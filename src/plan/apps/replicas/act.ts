@@ -180,9 +180,12 @@ function freePorts(pass: Pass, slot: number, living: readonly Occupant[]): void 
   const { managed } = pass;
   if (managed.dependency()?.reason !== 'waiting_for_dependency') return;
 
+  // If the new revision publishes no port, its default lets none stop. The outdated instance's default was 1.
+  const extra = (managed.service.update?.max_unavailable ?? 1) > managed.update.max_unavailable ? 1 : 0;
   for (const { view } of living.filter(({ state }) => state === 'outdated')) {
     const starved = view.assignment && starvedDependency(managed, view.assignment.record);
-    if (starved !== undefined && !waitsBeforeStop(pass, slot, view)) stop(pass, view, `${starved} needs its port`);
+    if (starved !== undefined && !waitsBeforeStop(pass, slot, view))
+      stop(pass, view, `${starved} needs its port`, extra);
   }
 }
 
@@ -234,14 +237,14 @@ function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): bo
  * Ends an instance if the disruption budget allows it. A member of a replicated service also waits for its turn, and is
  * reported as blocked if it must leave but is still needed.
  */
-function stop(pass: Pass, view: InstanceView, reason: string): void {
+function stop(pass: Pass, view: InstanceView, reason: string, extraUnavailable = 0): void {
   const { blocked, budget, managed } = pass;
   if (view.unreported || !mayEnd(view) || isLastWorking(budget, view)) return;
   // The budget no longer counts it, but callers do until another action of this plan has marked it.
   if (view.node.health === 'lost' && view.record.state === 'ready') return;
   // `now` and `later` override the budget. Undefined leaves the decision to it.
   const turn = turnToStop(managed, view, pass.hasStoppedMember === true);
-  if (turn === 'now' || (!turn && (view.failedWithNode || spendStop(budget, view)))) {
+  if (turn === 'now' || (!turn && (view.failedWithNode || spendStop(budget, view, extraUnavailable)))) {
     pass.hasStoppedMember ||= isMember(view) && !view.failedWithNode;
     endInstance(managed.context, view, reason, drainOf(managed, { isDowntime: servesAlone(managed, view) }));
   } else if (isMember(view) && (view.node.intent === 'draining' || whyMemberEnds(managed, view) !== undefined))

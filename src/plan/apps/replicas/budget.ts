@@ -48,12 +48,12 @@ export function isLastWorking({ working }: Budget, view: InstanceView): boolean 
   return view.mayServe && view.node.intent !== 'draining' && working - Number(isKnownToWork(view)) < 1;
 }
 
-/** Counts an instance as stopped; returns false if the service needs it now. */
-export function spendStop(budget: Budget, view: InstanceView): boolean {
+/** Counts an instance as stopped; returns false if the service needs it now. `extra` raises `max_unavailable`. */
+export function spendStop(budget: Budget, view: InstanceView, extra = 0): boolean {
   const { available, mayServe, ready } = view;
-  if (ready && budget.ready <= 0) return false;
-  if (available && budget.available <= 0) return false;
-  if (mayServe && budget.serving <= 0) return false;
+  if (ready && budget.ready + extra <= 0) return false;
+  if (available && budget.available + extra <= 0) return false;
+  if (mayServe && budget.serving + extra <= 0) return false;
   budget.ready -= Number(ready);
   budget.available -= Number(available);
   budget.serving -= Number(mayServe);

@@ -285,7 +285,7 @@ test('a service that waits for a job releases a port to the dependency of that j
 });
 
 /** Moves the port 8080 from three replicas of `web` to `db`. Returns the nodes on which `web` stops for that. */
-function handOverPort(db: Partial<Service>, web: Partial<Service> = {}) {
+function handOverPort(db: Partial<Service>, web: Partial<Service> = {}, nextWeb = web) {
   const on = (port: number) => ({ publish: [{ host_port: port, port: 80 }] });
   const cluster = new ModelCluster();
   for (const id of ['a', 'b', 'c']) cluster.addNode(id, { labels: { zone: id } });
@@ -296,7 +296,7 @@ function handOverPort(db: Partial<Service>, web: Partial<Service> = {}) {
   cluster.put('service', serviceOf('db', { run: { image: 'db:1', ...on(8080) }, ...db }));
   cluster.put(
     'service',
-    serviceOf('web', { replicas: 3, after: ['db'], run: { image: 'web:2', ...on(8081) }, ...web }),
+    serviceOf('web', { replicas: 3, after: ['db'], run: { image: 'web:2', ...on(8081) }, ...nextWeb }),
   );
   const stopped: unknown[] = [];
   cluster.settle(200, ({ key, reason }) => {
@@ -307,6 +307,12 @@ function handOverPort(db: Partial<Service>, web: Partial<Service> = {}) {
 
 test('only one replica stops for the port of a dependency, even if the disruption budget allows all', () => {
   assert.deepEqual(handOverPort({}, { update: { max_unavailable: 3 } }), { stopped: ['a'], db: ['a'] });
+});
+
+test('a service that no longer publishes any port releases it too, unless the user allows no unavailable replica', () => {
+  const run = { image: 'web:2' };
+  assert.deepEqual(handOverPort({}, {}, { run }), { stopped: ['a'], db: ['a'] });
+  assert.deepEqual(handOverPort({}, {}, { run, update: { max_unavailable: 0 } }), { stopped: [], db: [] });
 });
 
 test('the replica that stops for the port of a dependency is on a node that can take it', () => {

@@ -172,7 +172,7 @@ function parseToml(content: string, file: string): Record<string, unknown> {
     const [message] = thrown.message.split('\n');
     throw new PhotonError('invalid_config', message ?? 'invalid TOML', {
       where: `${file}:${thrown.line}:${thrown.column}`,
-      expected: 'TOML',
+      next: 'Correct that line of the file',
       cause: thrown,
     });
   }

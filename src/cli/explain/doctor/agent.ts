@@ -1,6 +1,7 @@
 // Reads the configuration and the data_dir of this machine's agent, for doctor.
 import { readFile, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { TomlError } from 'smol-toml';
 import { type ClusterSection, readTable } from '#platform/config.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type ContainerEngineName, engineSocketOf } from '#model/nodes/container-engines.ts';
@@ -65,13 +66,18 @@ export interface AgentOptions {
 
 /**
  * Returns the store of this machine's agent, for commands that name no store. Throws `invalid_config` if `agentConfig`
- * is not a valid configuration.
+ * is not a valid configuration, or if the default file has a syntax error, with which no agent starts.
  */
-export async function storeOfAgent({ agentConfig, env }: AgentOptions): Promise<ClusterSection | undefined> {
-  if (agentConfig !== undefined) return storeOf(await readAgentSettings(agentConfig, env), systemClock.now());
-  // The default file may be missing, or this user can't read it.
-  const settings = await known(() => readAgentSettings(defaultConfigFile, env));
-  return isKnown(settings) ? storeOf(settings.value, systemClock.now()) : undefined;
+export async function storeOfAgent(
+  { agentConfig, env }: AgentOptions,
+  defaultFile = defaultConfigFile,
+): Promise<ClusterSection | undefined> {
+  const settings = await readAgentSettings(agentConfig ?? defaultFile, env).catch((thrown: unknown) => {
+    if (agentConfig !== undefined || (thrown as Error).cause instanceof TomlError) throw thrown;
+    // The default file may be missing, or this user can't read it.
+    return undefined;
+  });
+  return settings && storeOf(settings, systemClock.now());
 }
 
 /**

@@ -261,6 +261,14 @@ test("doctor uses the store of the agent's configuration, and refuses an invalid
   assert.match(other.printed.out, /the agent on this machine belongs to cluster demo, not other/);
 });
 
+test("doctor refuses a syntax error in the agent's default configuration, but not a missing file", async () => {
+  const file = join(dir, 'default.toml');
+  assert.equal(await storeOfAgent({ env: {} }, file), undefined);
+
+  writeFileSync(file, '[os_update]\n[os_update]\n');
+  await assert.rejects(storeOfAgent({ env: {} }, file), { where: `${file}:2:2`, next: /Correct that line/ });
+});
+
 test("commands that ask the sidecars of this machine take the cluster from the agent's configuration", async () => {
   for (const command of ['mesh policies web', 'policy explain api web --live']) {
     const { ended, printed } = runHere([...command.split(' '), '--agent-config', agentConfig], { env: { HOME: dir } });

@@ -80,7 +80,7 @@ export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, fou
   const proxy = cluster.hardened && found.canHarden && !found.hasPodman ? { socket: dockerProxy.socket } : {};
   const api = [...new Set([...apis, ...controllers])];
   return [
-    `# Created by photoncloud-agent join. Edit it as needed: no program changes it.\n${stringify({ data_dir: dataDir })}`,
+    `# Created by photoncloud-agent join. Edit it as needed, and restart the agent. Upgrades keep your changes.\n${stringify({ data_dir: dataDir })}`,
     section('cluster', '# The store.', { cluster_id, environment, endpoints }),
     section('node', '# Each node needs its own id.', { node_id: nodeId }),
     section('controller', '# Controllers that sign certificates.', { api }),

@@ -58,7 +58,7 @@ export function startExec(target: ExecTarget, request: DebugRequest): Promise<De
       'policy_refused',
       `could not ${doing}: the proxy of the Docker socket on this node denies EXEC`,
       {
-        next: `Open a shell beside the app instead: ${commandLine('debug', { instance: target.instance })}`,
+        next: `On a hardened machine, ALLOW_EXEC=yes in photoncloud-docker-proxy.service allows it. Or open a shell beside the app: ${commandLine('debug', { instance: target.instance })}`,
         cause: thrown,
       },
     );

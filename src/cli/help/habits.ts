@@ -28,6 +28,9 @@ export const habits: Readonly<Record<string, Habit>> = {
   'events *': { runs: 'events --for=*' },
   history: use('rollout history STACK', 'rollout history SERVICE'),
   'stack|rollout cancel|abort': use('rollout status STACK', 'rollout undo STACK'),
+  maintenance: use('cluster maintenance --help', 'node drain NODE'),
+  'vpn|wireguard': use('network peer --help'),
+  'user enable': use('user invite NAME --reset'),
   // Docker and Docker Compose
   ps: instances,
   'container ls|list|ps': instances,

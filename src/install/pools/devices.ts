@@ -33,7 +33,8 @@ export async function inspectDisk(path: string): Promise<DiskFacts> {
   try {
     return await readDisk(await realpath(path));
   } catch (thrown) {
-    return { device: path, unreadable: (thrown as Error).message };
+    const { message, syscall, code } = thrown as NodeJS.ErrnoException;
+    return { device: path, unreadable: code === 'ENOENT' && syscall === 'realpath' ? 'it does not exist' : message };
   }
 }
 

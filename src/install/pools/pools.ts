@@ -74,7 +74,7 @@ export function createPool(
     if (isCreated && (added.length > 0 || recorded.isEncrypted !== isEncrypted))
       throw new PhotonError(
         'invalid_argument',
-        `the pool ${name} exists${recorded.isEncrypted ? ' with' : ' without'} encryption`,
+        `the pool ${name} exists already, and is ${recorded.isEncrypted ? 'encrypted' : 'not encrypted'}`,
         {
           next: advise`Choose another name, or add disks to it: ${commandFor('addPoolDisks', { name, disks: paths })}`,
         },

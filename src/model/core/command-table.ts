@@ -305,6 +305,7 @@ const localCommands = {
   addControlPlane: ['cluster control-plane add', { machines: args }],
   addPoolDisks: ['node pool add', { name: arg, disks: args }],
   backUpCluster: ['cluster backup', { file: optionalArg }],
+  createPool: ['node pool create', { name: arg, disks: args }],
   dev: ['cluster dev'],
   diagnoseHere: ['doctor', { topics: optionalArgs, context: option('--context') }],
   importPool: ['node pool import', { name: arg, disk: arg }],

@@ -43,9 +43,9 @@ export async function addDevice(
   if (range === undefined)
     throw new PhotonError(
       'unsupported',
-      'this cluster has no WireGuard mesh in which its nodes have their addresses, and a device needs one',
+      'could not add the device: this cluster was installed without WireGuard, and cannot get a VPN later',
       {
-        next: advise`A cluster gets one from: ${commandFor('install', { network: 'wireguard' })}. To reach one service: ${commandFor('portForward', { service: 'SERVICE' })}`,
+        next: advise`To reach one service: ${commandFor('portForward', { service: 'SERVICE' })}. For a VPN, create a new cluster with: ${commandFor('install', { network: 'wireguard' })}`,
       },
     );
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);

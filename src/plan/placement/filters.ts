@@ -225,8 +225,9 @@ export const filters = {
     lack: ({ claims, disks }, refused) => {
       const lacks = refused.flatMap(({ node }) => claims.lackOn(node, disks) ?? []);
       const pools = [...new Set(lacks.map(({ pool }) => pool))].sort().join(' or ');
-      const isUnion = lacks.every(({ code }) => code === 'pool_union');
-      return isUnion ? `allow a database in the mergerfs pool ${pools}` : `have room in the pool ${pools}`;
+      if (lacks.every(({ code }) => code === 'pool_union')) return `allow a database in the mergerfs pool ${pools}`;
+      if (lacks.every(({ code }) => code === 'pool_unknown')) return `have the pool ${pools}`;
+      return `have room in the pool ${pools}`;
     },
     explain: ({ node, view }, { claims, disks }) => {
       const { code, ...lack } = claims.lackOn(node, disks) ?? { code: 'pool_unknown', pool: '' };

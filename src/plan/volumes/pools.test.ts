@@ -47,6 +47,13 @@ test('a volume goes only to a node whose pool is mounted and has room', () => {
   assert.match(cluster.status('plain')?.blocked[0]?.message ?? '', /1 does not have room in the pool default/);
 });
 
+test('a pool that no node has is reported as missing, not as full', () => {
+  const cluster = clusterWith({ a: [pool('fast', 100)] });
+  put(cluster, 'films', { pool: 'bulk' });
+  cluster.settle();
+  assert.match(cluster.status('films')?.blocked[0]?.message ?? '', /1 does not have the pool bulk/);
+});
+
 test('stated sizes count within one plan, and after the deletion of their service', () => {
   const cluster = clusterWith({ a: [pool('fast', 100)] });
   put(cluster, 'db', { pool: 'fast', size_bytes: 40 * gib, per_slot: true }, { replicas: 3 });

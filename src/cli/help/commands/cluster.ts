@@ -49,7 +49,7 @@ export const clusterTexts: CommandTexts = {
   },
   'cluster unseal': {
     summary: 'give shares of the master key to the controllers',
-    text: 'Give shares of the master key to the controllers, at a prompt or on stdin.',
+    text: 'Give shares of the master key to the controllers, at a prompt or on stdin. If you have set up unsealing with single sign-on, an admin can log in instead.',
     examples: { 'Type your share': 'cluster unseal' },
     guides: ['master-key'],
   },

@@ -84,7 +84,7 @@ export const networkTexts: CommandTexts = {
     summary: 'print the root certificate for routes with `tls: internal`',
     examples: { 'Save it, so that clients can trust it': 'domain root-ca > root.pem' },
   },
-  network: { summary: 'forward ports, check policies, connect by WireGuard' },
+  network: { summary: 'forward ports, check policies, use a WireGuard VPN' },
   'network policy': {
     summary: 'check which service may call which',
     text: 'Explain and suggest network policies. `explain network-policy` shows how to write one.',

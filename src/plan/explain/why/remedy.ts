@@ -158,19 +158,22 @@ function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): s
 }
 
 /** Returns the advice for nodes whose pool is unmounted, full, a union or missing. */
-function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string {
+function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string | Advice {
   const lacks = nodes.map(({ node }) => ({ id: node.node_id, ...claims.lackOn(node, disks) }));
-  const { code, id, pool } =
-    lacks.find((lack) => lack.code === 'pool_unmounted') ??
-    lacks.find((lack) => lack.code === 'pool_full') ??
-    lacks.find((lack) => lack.code === 'pool_union') ??
-    lacks[0] ??
-    {};
+  const {
+    code,
+    id = '',
+    pool = '',
+  } = lacks.find((lack) => lack.code === 'pool_unmounted') ??
+  lacks.find((lack) => lack.code === 'pool_full') ??
+  lacks.find((lack) => lack.code === 'pool_union') ??
+  lacks[0] ??
+  {};
   if (code === 'pool_unmounted') return `mount the disk of the pool ${pool} on ${id}`;
   if (code === 'pool_union') return `keep the database on one disk: use a volume outside of the pool ${pool}`;
   if (code === 'pool_full')
     return `free space in the pool ${pool} of ${id}, add a node, or lower size_bytes of the volume`;
-  return `add ${pool} to [pools] in node-agent.toml of ${id}, or correct the pool of the volume`;
+  return advise`correct the pool of the volume, or add ${pool} to [pools] in node-agent.toml of ${id}. To create it from empty disks, run as root there: ${commandFor('createPool', { name: pool, disks: ['DISK'] })}`;
 }
 
 /** Returns the advice for nodes that lack a port, and names what uses it. */

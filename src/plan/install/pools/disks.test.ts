@@ -39,3 +39,9 @@ test('the name of an unfinished disk excuses no other data, and no use', () => {
   for (const [facts, message] of cases)
     assert.throws(() => planNewDisks(pool, [diskOf('/dev/sdd'), diskOf('/dev/sdc', facts)]), { message });
 });
+
+test('the advice to erase a disk comes only if a disk has data', () => {
+  const mistyped = { device: 'sdd', unreadable: 'it does not exist' };
+  assert.throws(() => planNewDisks(pool, [mistyped, diskOf('/dev/sde')]), { next: /lists all$/ });
+  assert.throws(() => planNewDisks(pool, [diskOf('/dev/sde', formatted('foreign'))]), { next: /sudo wipefs/ });
+});

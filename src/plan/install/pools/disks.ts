@@ -1,7 +1,7 @@
 // Decides which disks of a machine a pool may format. Pure.
 // Guarantees: a disk is formatted only if it was read and is empty, or if an interrupted run for the same pool has
 // begun to format it. One refused disk refuses all.
-import { advise, commandFor } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
@@ -50,6 +50,8 @@ type NewDisk = Omit<PoolDisk, 'uuid'> & { uuid?: string };
 export const checkedBytes = 1024 ** 2;
 const minDiskBytes = 256 * 1024 ** 2;
 
+const namingAdvice = 'Name only empty disks, by a path such as /dev/sdb; lsblk --fs --paths lists all';
+
 /** Returns those of the disks that the pool does not have yet. Throws `invalid_argument` with all that are refused. */
 export function planNewDisks(pool: MachinePool, disks: readonly DiskFacts[]): NewDisk[] {
   const readable = disks.filter((disk) => 'number' in disk);
@@ -63,13 +65,17 @@ export function planNewDisks(pool: MachinePool, disks: readonly DiskFacts[]): Ne
   });
   if (refusals.length > 0)
     throw new PhotonError('invalid_argument', `no disk was changed: ${refusals.join('; ')}`, {
-      next: advise`Name only empty disks; lsblk --fs lists all. To use a pool of a previous installation with its files: ${commandFor('importPool', { name: pool.name, disk: 'DISK' })}. If you are sure that you no longer need the data of a disk, erase it: wipefs --all DISK && dd if=/dev/zero of=DISK bs=1M count=1`,
+      next: added.some((disk) => whyNotEmpty(disk, pool)) ? adviceOnData(pool) : namingAdvice,
     });
 
   return added.map((disk) => {
     const uuid = unfinishedOf(disk, pool)?.uuid;
     return { device: disk.device, description: describeDisk(disk), ...(uuid && { uuid }) };
   });
+}
+
+function adviceOnData({ name }: MachinePool): Advice {
+  return advise`${namingAdvice}. To use a pool of a previous installation with its files: ${commandFor('importPool', { name, disk: 'DISK' })}. If you are sure that you no longer need the data of a disk, erase it: sudo wipefs --all DISK && sudo dd if=/dev/zero of=DISK bs=1M count=1`;
 }
 
 function describeDisk({ model, sizeBytes }: ReadDisk): string {

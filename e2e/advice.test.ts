@@ -90,6 +90,7 @@ const inTerminal: CommandName[] = [
   'secureStore',
   'storeCredentials',
   'syncControlPlane',
+  'upgrade',
 ];
 
 test('the dashboard offers each action in the advice of a reason, unless it needs a terminal', () => {

@@ -154,9 +154,15 @@ test('node add can be repeated, and starts a missing agent', async () => {
   await two.must('systemctl is-enabled photoncloud-agent; photoncloud-ctl doctor');
 });
 
-test('node add passes on the apt repository of PhotonCloud, unless the machine has it already', async () => {
+test('node add passes on the apt repository of PhotonCloud, unless the machine cannot use it or has it', async () => {
   const [keyFile, sourceFile] = aptRepositoryFiles;
-  await one.must(`mkdir -p /etc/apt/keyrings; echo key >${keyFile}; echo '# source' >${sourceFile}`);
+  await one.must(`mkdir -p /etc/apt/keyrings; echo key >${keyFile}`);
+  await one.write(sourceFile, 'Types: deb\nURIs: file:/srv/only-here\nSuites: ./\n');
+  const output = await one.must(`photoncloud-ctl node add root@${two.ip} --roles ingress 2>&1`);
+  assert.match(output, /WARN cannot use this machine's apt repository/);
+  await two.must(`test ! -e ${sourceFile}; test ! -e ${keyFile}`);
+
+  await one.write(sourceFile, '# source\n');
   await ctl(`node add root@${two.ip} --roles ingress`);
   assert.equal(await two.must(`runuser -u _apt cat ${keyFile} ${sourceFile}`), 'key\n# source\n');
 

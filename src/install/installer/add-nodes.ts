@@ -198,7 +198,7 @@ async function add(
   for (const { advice, message, result } of troubles) say(`${result.toUpperCase()} ${message}; ${advice}`);
   if (troubles.some(({ result }) => result === 'fail'))
     throw new PhotonError('unsupported', 'this machine cannot become a node yet');
-  if (await copyAptRepository(shell)) say("added this machine's apt repository of PhotonCloud, for later releases");
+  await copyAptRepository(shell, say);
   if (target.isHardened)
     for (const line of (await shell.run(`${dir}/photoncloud-ctl machine harden`)).split('\n')) if (line) say(line);
   if (isNew)
@@ -218,19 +218,31 @@ async function add(
 
 /**
  * Gives a machine with apt the repository of PhotonCloud that this one has, so that its updates find new releases.
- * Returns whether it has done so. A machine that has the repository already keeps its own files.
+ * A machine that has the repository already keeps its own files. One that cannot use it gets none, and a warning.
  */
-async function copyAptRepository(shell: RootShell): Promise<boolean> {
+async function copyAptRepository(shell: RootShell, say: (line: string) => void): Promise<void> {
   const [keyFile, sourceFile] = aptRepositoryFiles;
   const key = await diskFiles.read(keyFile);
   const source = await diskFiles.read(sourceFile);
-  if (key === undefined || source === undefined) return false;
-  const lacksSource = `if command -v apt-get >/dev/null && [ ! -e ${sourceFile} ]; then echo missing; fi`;
-  if (!(await shell.run(lacksSource)).includes('missing')) return false;
+  if (key === undefined || source === undefined) return;
+  const lacksFiles = `command -v apt-get >/dev/null && [ ! -e ${sourceFile} ] && [ ! -e ${keyFile} ]`;
+  if (!(await shell.run(`if ${lacksFiles}; then echo missing; fi`)).includes('missing')) return;
 
   await shell.run(writeScript(keyFile), key);
   await shell.run(writeScript(sourceFile), source);
-  return true;
+
+  // A source that conflicts with another one, or that is unreachable, would fail all updates of that machine.
+  const onlyThisSource = `-o Dir::Etc::sourcelist=${sourceFile} -o Dir::Etc::sourceparts=- --no-list-cleanup`;
+  try {
+    await shell.run(`apt-get indextargets >/dev/null && apt-get update --error-on=any ${onlyThisSource}`);
+    say("added this machine's apt repository of PhotonCloud, for later releases");
+  } catch (error) {
+    await shell.run(`rm ${sourceFile} ${keyFile}`);
+    say(
+      `WARN cannot use this machine's apt repository of PhotonCloud: ${asPhotonError(error).message}; ` +
+        'a maintenance window brings no release there until you fix that, and repeat node add',
+    );
+  }
 }
 
 /** Returns a script that writes its input to a file for all users, which is never half written. apt ignores `~`. */

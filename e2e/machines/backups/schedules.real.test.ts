@@ -86,7 +86,7 @@ test('plain restic opens a backup with a stop, which has the files of the stoppe
     photoncloud-ctl backup target add nas sftp://backups@${cluster.first.ip}/srv/nas --host-key "$(cat /etc/ssh/ssh_host_ed25519_key.pub)" </root/nas`);
   const restic = 'export $(photoncloud-ctl backup access db); restic';
   assert.equal((await sh(`${restic} dump latest $(restic ls latest | grep /state$)`)).trim(), 'closed');
-  const { repository } = await backupsOf('shop-web', isReadable);
+  const { repository } = await backupsOf('shop-web', ({ snapshots }) => snapshots.length > 0);
   assert.match((await cluster.first.run(`${restic} -r /srv/nas/${repository} snapshots`)).stderr, /wrong password/);
   assert.match((await deployer.ctl(['backup', 'access', 'db'])).stderr, /role operator/);
 });

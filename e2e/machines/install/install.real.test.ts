@@ -158,7 +158,7 @@ test('node add passes on the apt repository of PhotonCloud, unless the machine c
   const [keyFile, sourceFile] = aptRepositoryFiles;
   await one.must(`mkdir -p /etc/apt/keyrings; echo key >${keyFile}`);
   await one.write(sourceFile, 'Types: deb\nURIs: file:/srv/only-here\nSuites: ./\n');
-  const output = await one.must(`photoncloud-ctl node add root@${two.ip} --roles ingress 2>&1`);
+  const output = await ctl(`node add root@${two.ip} --roles ingress 2>&1`);
   assert.match(output, /WARN cannot use this machine's apt repository/);
   await two.must(`test ! -e ${sourceFile}; test ! -e ${keyFile}`);
 

@@ -15,7 +15,7 @@ const tpmLibraries = ['libtss2-esys-3.0.2-0t64', 'libtss2-rc0t64', 'libtss2-tcti
 const union = '/mnt/photoncloud/safe';
 const pool = 'NODE_COMPILE_CACHE=/var/cache/compiled photoncloud-ctl node pool';
 const attachLoop = 'modprobe loop; losetup /dev/loop0 /srv/disk';
-const unmount = "systemctl stop photoncloud-pool-safe 'photoncloud-unlock-*'";
+const unmount = "systemctl stop photoncloud-pool-safe 'photoncloud-unlock-*'; udevadm settle";
 
 const isMounted = async (): Promise<boolean> => (await one.run(`mountpoint ${union}`)).code === 0;
 const untilMounted = (): Promise<unknown> => one.waitFor('the pool', isMounted);
@@ -103,9 +103,11 @@ test('a new installation imports the pool with the passphrase, and checks its di
   await one.must(`${unmount}; systemctl disable photoncloud-pool-safe
     rm -r /etc/photoncloud-pools /etc/systemd/system/{mnt-photoncloud*,photoncloud-pool-*,photoncloud-unlock-*}
     systemctl daemon-reload`);
-  assert.equal((await one.run(`${pool} import safe /dev/vdb`, { input: 'guess\n' })).code, 2);
+  // The other disk has a new name, because it returned while /dev/vdb was still in use.
+  const importing = `${pool} import safe /dev/loop0`;
+  assert.match((await one.run(importing, { input: 'guess\n' })).stderr, /passphrase was not accepted/);
 
-  assert.match(await one.must(`${pool} import safe /dev/vdb`, { input: passphrase }), /with 2 disks/);
+  assert.match(await one.must(importing, { input: passphrase }), /with 2 disks/);
   assert.equal(await readNotes(), 'first-note\nsecond-note\n');
   assert.equal(await one.must("systemctl is-active 'systemd-fsck@dev-mapper-*'"), 'active\nactive\n');
 });

@@ -66,11 +66,11 @@ async function inside(service: string, script: string): Promise<string> {
   return machine.must(`docker exec --user 1000 ${id} sh -ec '${script}'`);
 }
 
-const serviceWith = (name: string, volume: object) => ({
+const serviceWith = (name: string, volume: object, run: object = {}) => ({
   name,
   protocol: 'tcp',
   ports: { tcp: 8080 },
-  run: { image: busyboxImage, volumes: [{ target: '/data', ...volume }] },
+  run: { image: busyboxImage, volumes: [{ target: '/data', ...volume }], ...run },
 });
 
 test('one disk that has data, is in use or is unreadable keeps all disks unchanged', async () => {
@@ -117,11 +117,11 @@ test('a run that was killed is finished by the same command, which then changes 
 
 test('an app that is not root stores more than one disk holds, and no user of the machine reaches that', async () => {
   const services = [
-    serviceWith('files', { source: 'files', pool: 'big-1' }),
+    serviceWith('files', { source: 'files', pool: 'big-1' }, { user: '1000' }),
     serviceWith('player', { source: `${union}/media`, read_only: true }),
   ];
   await cluster.admin.apply(services, '--allow-host-access', '--wait=300s');
-  await machine.must(`docker exec ${await containerOf('files')} chown 1000 /data`);
+  await machine.must(`docker exec --user 0 ${await containerOf('files')} chown 1000 /data`);
   await inside(
     'files',
     'for n in $(seq 32); do fallocate -l 10M /data/$n; done; ln -s 1 /data/link; cat /data/link >/dev/null',
@@ -182,6 +182,22 @@ test('a disk that is unmounted takes the union and its apps with it, and all ret
   await machine.must('systemctl start photoncloud-pool-big-1');
   assert.equal(await inside('files', 'ls /data | wc -l'), '34\n');
   assert.equal(await inside('player', 'cat /data/film'), 'film\n');
+});
+
+test('an app that only mounts / keeps running when the pool is lost', async () => {
+  const monitor = serviceWith('monitor', { source: '/', read_only: true });
+  await cluster.admin.apply([monitor], '--allow-host-access', '--wait=300s');
+  await inside('monitor', 'grep "/files/_data .*mergerfs" /proc/self/mountinfo');
+  const inspecting = `docker inspect --format '{{.State.Pid}}' ${await containerOf('monitor')}`;
+  const pid = await machine.must(inspecting);
+
+  await machine.must(`systemctl stop photoncloud-pool-big-1; umount ${second.device}`);
+  await says('why files', /not mounted.*node pool mount big-1/s);
+  await machine.must('systemctl start photoncloud-pool-big-1');
+  assert.equal(await machine.waitFor('the volume', () => inside('files', 'ls /data/new')), '/data/new\n');
+  assert.equal(await machine.waitFor('the film', () => inside('player', 'cat /data/film')), 'film\n');
+  assert.equal(await machine.must(inspecting), pid);
+  await machine.must('photoncloud-ctl delete service monitor --wait');
 });
 
 test('without the agent no app uses the rest of a union, and the agent restarts it on the whole one', async () => {

@@ -22,3 +22,14 @@ test('a pool below a volume, and any other union, stops no container', () => {
   assert.equal(lostPoolOf(mountOf('0:50', '/', '/host/mnt/photoncloud/bulk'), [], ['/host']), undefined);
   assert.equal(lostPoolOf(mountOf('0:50', '/films', '/data', 'disk1:disk2'), [], ['/data']), undefined);
 });
+
+test("a container that mounts / keeps running, although it sees Docker's mounts of other apps' volumes", () => {
+  const ofDocker = mountOf('0:50', '/photos/_data', '/host/var/lib/docker/volumes/photos/_data');
+  assert.equal(lostPoolOf(ofDocker, [], ['/host']), undefined);
+  assert.equal(lostPoolOf([...ofDocker, ...volume], [], ['/host', '/data']), 'bulk');
+});
+
+test('a volume loses its pool even if it is inside another volume, or its target is a symlink', () => {
+  assert.equal(lostPoolOf(mountOf('0:50', '/films', '/data/films'), [], ['/data', '/data/films']), 'bulk');
+  assert.equal(lostPoolOf(volume, [], ['/link']), 'bulk');
+});

@@ -1,6 +1,6 @@
 // The mergerfs unions of a container, which only its node can see. Pure.
 import type { Assignment } from '#model/core/generated.ts';
-import { normalizePath } from '#model/core/path.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { poolOfUnionName } from '#model/volumes/pool-paths.ts';
 import type { UnitSpec } from '#plan/core/unit.ts';
@@ -40,10 +40,18 @@ export function lostPoolOf(
 ): string | undefined {
   // Docker keeps its own mount of a volume's directory.
   const mounted = machine.filter(({ root }) => root === '/').map(({ device }) => device);
-  // After a restart, an app with a volume above the pool, such as /mnt, would write to the directory that it covered.
-  const isVolume = ({ point, root }: UnionMount): boolean => root !== '/' || targets.map(normalizePath).includes(point);
-  const lost = container.filter((mount) => isVolume(mount) && !mounted.includes(mount.device));
+  const lost = container.filter((mount) => isVolume(mount, targets) && !mounted.includes(mount.device));
   return lost.flatMap(({ name }) => poolOfUnionName(name) ?? [])[0];
+}
+
+/** Checks whether a mount is a volume of its container, and has not only come along with a volume such as /. */
+function isVolume({ point, root }: UnionMount, targets: readonly string[]): boolean {
+  const paths = targets.map(normalizePath);
+  if (paths.includes(point)) return true;
+  // After a restart, an app with a volume above the pool, such as /mnt, would write to the directory that it covered.
+  if (paths.some((path) => isWithin(point, path))) return false;
+  // A symlink of the image has led its target here.
+  return root !== '/';
 }
 
 /** Checks whether a container has a union at the target of a volume. */

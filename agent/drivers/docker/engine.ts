@@ -506,12 +506,15 @@ export class DockerEngine implements ContainerEngine {
     checkInherited(spec.image, imageConfig);
     const fullSpec = { ...spec, volumes: [...spec.volumes, ...imageVolumesOf(spec, imageConfig)] };
     const image = await this.images.localName(spec.image);
+    const [user = ''] = (spec.user || imageConfig.User || '').split(':');
+    const isRoot = ['', '0', 'root'].includes(user) && !hasUsernsRemap(await this.#machineFacts());
     const id = await this.#targets.forCreate(fullSpec, async () => {
       const filled = await this.#fills.fromArchives({ ...fullSpec, image });
       await this.#updateFiles(spec, filled);
       return this.volumes.marking(fullSpec.volumes, () =>
         this.#mounts.forCreate(fullSpec, async (checkedSpec) => {
           await this.#fills.fromImage({ ...checkedSpec, image });
+          if (!isRoot) await this.volumes.refuseRootOnly(spec.volumes);
           return this.#createWithFiles(checkedSpec, secretEnv);
         }),
       );

@@ -10,7 +10,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { isOnUnion } from '#plan/grants/new-directories.ts';
 import { defaultPool, type Pool } from '#plan/volumes/pools.ts';
 import type { UnitSpec } from '#platform/ports.ts';
-import { runProgram } from '#platform/system/exec.ts';
+import { runProgram, runTool } from '#platform/system/exec.ts';
 import { missingBranchOf, readMounts, resolved } from '#platform/system/fstab.ts';
 
 /** The directory of a volume, and its pool. */
@@ -133,6 +133,27 @@ export async function refuseDatabaseOnUnion({ volumes }: UnitSpec): Promise<void
       next: 'Keep the database on one disk: use a volume or a path outside of the pool',
     });
   }
+}
+
+/**
+ * Throws `process_failed` if only root can use a volume. mergerfs 2.40 opens each file as its caller, and no other user
+ * may pass the directory of the cluster. The unit of `node pool` lets it keep its capabilities.
+ */
+export async function refuseRootOnlyVolume(volume: string, { directory, pool }: Place): Promise<void> {
+  if (!isOnUnion(await resolved(directory), await readMounts())) return;
+  if (!(await inDirectory(dirname(directory), false, isHiddenFromUsers))) return;
+  throw new PhotonError(
+    'process_failed',
+    `${field}: the app is not root on this machine, and only root can use the volume ${volume} in the mergerfs union of the pool ${pool}`,
+    { next: 'Give the app a bind mount in that union instead, or a new volume in a pool of node pool create' },
+  );
+}
+
+/** Checks whether a user who is already in a directory with entries finds it empty or missing. */
+async function isHiddenFromUsers(directory: string): Promise<boolean> {
+  const asNobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
+  const { error, out, status } = await runTool('env', ['-C', directory, ...asNobody, 'ls']);
+  return status === 0 ? out === '' : /^ls: .*No such file/.test(error);
 }
 
 function inDirectory<T>(path: string, creates: boolean, use: (held: string) => Promise<T>): Promise<T> {

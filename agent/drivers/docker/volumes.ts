@@ -19,7 +19,16 @@ import { anyCopy } from '#plan/volumes/copy-ids.ts';
 import { boundTo, labelsOf, volumeLabelsOf } from './container-spec.ts';
 import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { isNetworkVolume } from './network-volumes.ts';
-import { checkPlace, checkPool, createPlace, type Place, poolPathOf, Pools, removePlace } from './pools.ts';
+import {
+  checkPlace,
+  checkPool,
+  createPlace,
+  type Place,
+  poolPathOf,
+  Pools,
+  refuseRootOnlyVolume,
+  removePlace,
+} from './pools.ts';
 
 const poolLabel = 'photoncloud.pool';
 
@@ -212,6 +221,14 @@ export class DockerVolumes implements VolumeStore {
         next: "To use its data, set external: true and this name for the volume, which needs an operator's grant. To start empty, rename it in the service",
       },
     );
+  }
+
+  /** Throws `process_failed` if one of these mounts is a volume in a pool that only root can use. */
+  async refuseRootOnly(mounts: UnitSpec['volumes']): Promise<void> {
+    for (const { source } of mounts.filter((mount) => !mount.source.startsWith('/'))) {
+      const place = placeOf(await this.#inspect(source));
+      if (place) await refuseRootOnlyVolume(source, place);
+    }
   }
 
   /** Checks whether the volume exists, and this node's agent has created it. */

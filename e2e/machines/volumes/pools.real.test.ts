@@ -85,17 +85,24 @@ test("a deployer's stack gets filled volumes in a mergerfs union, without a gran
   assert.match(await must('volume', 'show', 'shop_data'), /Pool: +bulk\nSize: +2\.\d MiB/);
 });
 
-test('as the guide says, an app that is not root can use only a bind mount in a union of /etc/fstab', async () => {
-  await worker.must('install -d -o 1000 /mnt/union/own');
+test('in a union of /etc/fstab, an app that is not root gets the advice to use a bind mount, which works', async () => {
   const placement = { constraints: [`node.id==${worker.name}`] };
-  const service = { ...serviceWith('own', { source: '/mnt/union/own', target: '/own' }), placement };
-  await cluster.admin.apply([service], '--allow-host-access', '--wait=300s');
-  const asUser = async (name: string, line: string) =>
-    worker.run(`docker exec --user 1000 ${await containerOf(worker, name)} ${line}`);
+  const asUser = (name: string, volume: object) => {
+    const service = serviceWith(name, { ...volume, target: '/own' });
+    return { ...service, placement, run: { ...service.run, user: '1000' } };
+  };
+  await worker.must('install -d -o 1000 /mnt/union/own');
+  await cluster.admin.apply([asUser('bound', { source: '/mnt/union/own' })], '--allow-host-access', '--wait=300s');
+  await inside(worker, 'bound', 'touch /own/note');
 
-  assert.equal((await asUser('own', 'touch /own/note')).code, 0);
-  assert.match((await asUser('shop-web', 'cat /www/healthz')).stderr, /Permission denied/);
-  await must('delete', 'service', 'own', '--wait');
+  await cluster.admin.apply([asUser('named', { pool: 'bulk' })]);
+  await says('named', /only root can use the volume named .*Give the app a bind mount/is);
+  assert.equal(await containerOf(worker, 'named'), '');
+  await must('delete', 'service', 'bound', 'named', '--wait');
+
+  // As for an app that starts as root, and then changes its user.
+  const container = await containerOf(worker, 'shop-web');
+  assert.match((await worker.run(`docker exec --user 1000 ${container} cat /www/healthz`)).stderr, /No such file/);
 });
 
 test('placement counts the stated sizes, and a pool without its mount takes nothing', async () => {

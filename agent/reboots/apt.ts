@@ -166,11 +166,10 @@ export async function installApt(options: AptOptions): Promise<StepResult> {
   const own = await planOwnUpdate(options);
   const unfinishedBefore = await unfinishedPackages();
   // apt refuses to run after an interruption. A package that still fails here may have a fixed version.
-  // The package of a release that has rolled back is unfinished too. Only an operator's run tries it again.
-  const keepsRelease = options.unattended !== undefined || own.install !== undefined;
+  // The package of a release that has rolled back is unfinished too, and dpkg configures it even on hold.
   const configure = ['--configure', '--pending', ...keepChangedFiles];
-  await run('dpkg', configure, { ...options, keepsRelease }).catch(() => undefined);
-  if (!keepsRelease && (await unfinishedPackages()).includes(ownName))
+  await run('dpkg', configure, { ...options, keepsRelease: !own.retries }).catch(() => undefined);
+  if (own.retries && (await unfinishedPackages()).includes(ownName))
     throw new Error(`not fully installed: ${ownName} (see journalctl -u photoncloud-agent)`);
 
   const upgradeOptions = { ...options, keepsRelease: own.install === undefined };

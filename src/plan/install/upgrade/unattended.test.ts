@@ -40,6 +40,13 @@ test('a window skips a release from which the machine has rolled back, and insta
   assert.deepEqual(chooseRelease({ ...own, offered }, running, 'may_restart'), { install: '2.4.1' });
 });
 
+test("an operator's run retries a release that has rolled back, unless it is on hold or a newer one runs", () => {
+  const own = { installed: '2.4.0', offered: undefined, isHeld: false };
+  assert.deepEqual(chooseRelease(own, running, undefined), { retries: true });
+  assert.deepEqual(chooseRelease({ ...own, isHeld: true }, running, undefined), {});
+  assert.deepEqual(chooseRelease(own, { ...running, version: '2.4.1' }, undefined), {});
+});
+
 test('a skip is a problem until the machine runs that release, or has rebooted', () => {
   const saved: SavedUpdate = {
     update: '2027-01-01T00:00:00Z',

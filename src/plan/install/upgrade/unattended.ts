@@ -1,6 +1,6 @@
 // Decides which release of PhotonCloud an update with apt installs, and for how long a skip is a problem. Pure.
 // Guarantees: a maintenance window installs neither an older release than the running one, nor one whose format is newer
-// or unknown. It tries each release once.
+// or unknown. It tries each release once. No update installs a package that is on hold.
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { SavedUpdate, Unattended } from '#plan/reboots/os-update.ts';
 import { compareVersions } from './upgrade.ts';
@@ -15,9 +15,11 @@ export interface OwnPackage {
   isHeld: boolean;
 }
 
-/** Without `install`, the package stays as it is. */
+/** Without `install` or `retries`, the machine keeps its release. */
 export interface ReleaseChoice {
   install?: string;
+  /** If dpkg has not finished the installed package, as after a rollback, the machine tries its release again. */
+  retries?: true;
   skipped?: SavedUpdate['skipped_release'];
 }
 
@@ -28,16 +30,18 @@ export function chooseRelease(
   unattended: Unattended | undefined,
 ): ReleaseChoice {
   const isNewer = (version: string): boolean => compareVersions(version, running.version) > 0;
+  const isOlder = (version: string): boolean => compareVersions(version, running.version) < 0;
   if (isHeld) return {};
   if (!offered) {
-    const hasRolledBack = installed !== undefined && isNewer(installed);
-    return unattended && hasRolledBack ? { skipped: { version: installed, cause: 'rolled_back' } } : {};
+    if (installed === undefined || isOlder(installed)) return {};
+    if (!unattended) return { retries: true };
+    return isNewer(installed) ? { skipped: { version: installed, cause: 'rolled_back' } } : {};
   }
 
   const { version } = offered;
   if (installed === undefined && !isNewer(version)) return {};
   if (!unattended) return { install: version };
-  if (compareVersions(version, running.version) < 0) return { skipped: { version, cause: 'older' } };
+  if (isOlder(version)) return { skipped: { version, cause: 'older' } };
   if (offered.format !== running.format) return { skipped: { version, cause: 'format' } };
   return unattended === 'no_restart' ? { skipped: { version, cause: 'sealed' } } : { install: version };
 }

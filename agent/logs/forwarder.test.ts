@@ -27,12 +27,16 @@ function createNode() {
     requests: 0,
     read: 0,
     first: 0,
+    completeUntilMs: undefined as number | undefined,
     hasFile: true,
     saved: '',
     writes: 0,
     policy: {} as NodePolicy,
   };
-  async function* output({ after, follow, sinceMs = 0 }: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+  async function* output(query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
+    const { after, completeUntilMs, follow, sinceMs = 0 } = query;
+    state.completeUntilMs = completeUntilMs;
+    let isLive = false;
     for (let at = Number(after ?? 0); !signal.aborted && state.hasFile;) {
       if (at < state.first) yield [{ dropped: true }];
       at = Math.max(at, state.first);
@@ -40,6 +44,8 @@ function createNode() {
       if (line) state.read = ++at;
       if (line && line.ms >= sinceMs) yield [{ time: timestamp(line.ms), text: line.text, at: `${at}` }];
       if (!line && !follow) return;
+      if (!line && !isLive) yield [{ live: true }];
+      isLive ||= !line;
       if (!line) await clock.sleep(200, signal).catch(() => undefined);
     }
   }
@@ -145,6 +151,24 @@ test('lines that are refused for good, rotated away or deleted are a problem for
     assert.deepEqual(await reasonsAfterRun(3_500_000), ['logs_lost']);
     assert.deepEqual(await reasonsAfterRun(100_000), []);
   }
+});
+
+test('after a restart, the reader learns until when a quiet instance was forwarded, but not a time at which lines waited', async () => {
+  const hourMs = 3_600_000;
+  const { clock, start, state, write } = createNode();
+  write('one');
+  const first = await start();
+  await clock.advance(2 * hourMs);
+  const lastFullHourMs = clock.now() - (clock.now() % hourMs);
+  state.status = 503;
+  write('two');
+  await clock.advance(2 * hourMs);
+  await first.close();
+
+  const second = await start();
+  await clock.advance(1000);
+  assert.equal(state.completeUntilMs, lastFullHourMs);
+  await second.close();
 });
 
 test('a receiver with a small limit for bodies gets each line once and in order', async () => {

@@ -51,6 +51,8 @@ interface SavedSource {
   stack?: string | undefined;
   /** Of the last line that the receiver has. */
   sent?: Position | undefined;
+  /** The receiver has all lines until this time, in ms since 1970. Their deletion is no loss. */
+  completeUntilMs?: number | undefined;
 }
 
 interface Source extends SavedSource {
@@ -64,6 +66,8 @@ interface Source extends SavedSource {
   isBehind?: boolean;
   /** It may have new lines that no reader is going to see. */
   isDue?: boolean;
+  /** Its reader has read all earlier lines, and follows the new ones. */
+  isLive?: boolean;
   /** While it waits for room in the batch: the time of its next line, or else since when it waits. */
   waitsSinceMs?: number | undefined;
   /** Set while it is read; ends the current request. */
@@ -90,6 +94,8 @@ const reportedAfterFailures = 6;
 /** About ten minutes. */
 const maxFailedReads = 30;
 const lossShownMs = 3_600_000;
+/** Each step of `completeUntilMs` is a write to the disk, even on a node without output. */
+const completeStepMs = 3_600_000;
 
 /**
  * Starts and stops forwarding as the cluster's setting says. While the store is not trusted, the last setting holds.
@@ -299,7 +305,7 @@ class Forwarder {
     const { clock, logs } = this.#options;
     const reader = (source.reader = new AbortController());
     const start = source.read ? { after: source.read.after } : { sinceMs: parseTimestamp(this.since) ?? 0 };
-    const query = { ...start, follow: source.state === 'running' };
+    const query = { ...start, completeUntilMs: source.completeUntilMs, follow: source.state === 'running' };
     if (this.#stop.signal.aborted) return true;
     try {
       const found = await logs.read({ service: source.service, instanceId: source.id, query }, reader.signal);
@@ -311,6 +317,7 @@ class Forwarder {
           source.waitsSinceMs = undefined;
           if ('text' in item) this.#add(source, item);
           else if ('dropped' in item) this.#noteLoss(`lines of ${source.id} were deleted before they were sent`);
+          else source.isLive = true;
         }
         if (query.follow && clock.monotonic() - beganMs > patienceMs) {
           source.isDue = source.isBehind = true;
@@ -319,6 +326,7 @@ class Forwarder {
       }
       return found !== undefined;
     } finally {
+      source.isLive = false;
       reader.abort();
     }
   }
@@ -428,6 +436,14 @@ class Forwarder {
       : undefined;
   }
 
+  /** Notes the time for each source that is followed, and has no line that waits. */
+  #noteComplete(): void {
+    const untilMs = completeStepMs * Math.floor(this.#options.clock.now() / completeStepMs);
+    for (const source of this.#sources.values())
+      if (source.isLive && source.waitsSinceMs === undefined && source.read === source.sent)
+        source.completeUntilMs = untilMs;
+  }
+
   /**
    * Saves the positions and the last loss if they have changed, and forgets the sources that are removed and sent.
    * Never rejects.
@@ -436,8 +452,9 @@ class Forwarder {
     const { files, log, paths } = this.#options;
     for (const [name, { isGone, read, reader, sent }] of this.#sources)
       if (isGone && !reader && read === sent && !this.#stop.signal.aborted) this.#sources.delete(name);
+    this.#noteComplete();
     const sources = [...this.#sources.values()].map(
-      ({ id, sent, service, stack }): SavedSource => ({ service, id, stack, sent }),
+      ({ completeUntilMs, id, sent, service, stack }): SavedSource => ({ service, id, stack, sent, completeUntilMs }),
     );
     const text = JSON.stringify({ since: this.since, sources, loss: this.#loss } satisfies Saved);
     if (text === this.#savedText) return;

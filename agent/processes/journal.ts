@@ -27,6 +27,8 @@ interface Entry {
   /** Microseconds since 1970. All entries that the journal has read together have the same. */
   us: number;
   sequence: number;
+  /** Undefined in the machine's default journal. */
+  namespace: string | undefined;
   /** With a newline, unless the journal has split a long line here. */
   bytes: Buffer;
 }
@@ -37,6 +39,7 @@ interface Fields {
   /** Numbers are bytes. */
   MESSAGE?: unknown;
   _LINE_BREAK?: unknown;
+  _NAMESPACE?: string;
 }
 
 const lookEveryMs = 200;
@@ -66,7 +69,7 @@ export async function outputOfJournal(source: JournalSource): Promise<Output> {
 /**
  * Yields the lines of a unit's journal that a query selects, in batches. With `follow`, it then yields a `live` marker
  * and new lines, until the source is removed. It begins with a `dropped` marker if the journal has deleted the line at
- * `query.after`. Throws `engine_failed`.
+ * `query.after`, unless it still reaches back to `query.completeUntilMs`. Throws `engine_failed`.
  */
 export async function* readJournal(
   source: JournalSource,
@@ -86,7 +89,9 @@ export async function* readJournal(
   let expectsKnownLine = afterUs > 0 && afterUs === sinceUs;
   const read = async function* (flags: readonly string[], until: AbortSignal): AsyncGenerator<LogItem[]> {
     for await (const entries of entriesOf(source, flags, until)) {
-      if (expectsKnownLine && entries.every(isNew)) yield [{ dropped: true }];
+      const lacksKnownLine = expectsKnownLine && entries.every(isNew);
+      if (lacksKnownLine && !(await reachesBack(entries[0]?.namespace, query.completeUntilMs)))
+        yield [{ dropped: true }];
       expectsKnownLine = false;
 
       cursor = entries.at(-1)?.cursor;
@@ -124,14 +129,23 @@ export async function* readJournal(
   }
 }
 
-/** Runs journalctl for a unit, and yields its entries in batches. */
+/** Checks whether the oldest entry of a journal, of any unit, is not later than a time. It deletes the oldest first. */
+async function reachesBack(namespace: string | undefined, timeMs: number | undefined): Promise<boolean> {
+  if (timeMs === undefined) return false;
+  for await (const [oldest] of entriesOf({ namespace }, [])) if (oldest) return oldest.us <= 1000 * timeMs;
+  return false;
+}
+
+/** Runs journalctl, and yields the entries in batches: by default those of all units, in the default journal. */
 async function* entriesOf(
-  { namespace, unit }: JournalSource,
+  { namespace, unit }: { namespace: string | undefined; unit?: string },
   flags: readonly string[],
   signal?: AbortSignal,
 ): AsyncGenerator<Entry[]> {
-  const format = ['--quiet', '--all', '--output=json', '--output-fields=MESSAGE,_LINE_BREAK'];
-  const command = ['journalctl', `--namespace=${namespace}`, ...format, ...flags, `_SYSTEMD_UNIT=${unit}`];
+  const format = ['--quiet', '--all', '--output=json', '--output-fields=MESSAGE,_LINE_BREAK,_NAMESPACE'];
+  const command = ['journalctl', ...format, ...flags];
+  if (namespace !== undefined) command.push(`--namespace=${namespace}`);
+  if (unit !== undefined) command.push(`_SYSTEMD_UNIT=${unit}`);
   const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
     env: { PATH: defaultPath },
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -150,7 +164,10 @@ async function* entriesOf(
       if (lines.length > 0) yield lines.map(entryOf);
     }
     if ((await ended) !== 0 && !signal?.aborted && problem !== '')
-      throw new PhotonError('engine_failed', `could not read the journal of ${unit}: ${problem.trim()}`);
+      throw new PhotonError(
+        'engine_failed',
+        `could not read the journal of ${unit ?? 'this machine'}: ${problem.trim()}`,
+      );
   } finally {
     child.kill('SIGKILL');
   }
@@ -162,6 +179,7 @@ function entryOf(line: string): Entry {
     __CURSOR: cursor,
     __REALTIME_TIMESTAMP: us,
     _LINE_BREAK: lineBreak,
+    _NAMESPACE: namespace,
     MESSAGE: output,
   } = JSON.parse(line) as Fields;
   const bytes = Array.isArray(output)
@@ -170,6 +188,7 @@ function entryOf(line: string): Entry {
   return {
     cursor,
     us: Number(us),
+    namespace,
     sequence: Number.parseInt(/;i=([0-9a-f]+);/.exec(cursor)?.[1] ?? '0', 16),
     bytes: lineBreak === 'line-max' ? bytes : Buffer.concat([bytes, Buffer.from('\n')]),
   };

@@ -62,6 +62,8 @@ export interface GoneInstance {
 export interface LogQuery {
   /** The `at` of the last known line. */
   after?: string;
+  /** The reader knows that no line lies between `after` and this time, in ms since 1970. Only within an agent. */
+  completeUntilMs?: number | undefined;
   /** Ms since 1970. */
   sinceMs?: number;
   /** The same; not with `follow`. */

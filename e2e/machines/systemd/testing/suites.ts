@@ -198,16 +198,19 @@ test('the journal keeps all lines of a burst, and readers select, continue and f
   assert.deepEqual([all.length, all.at(-2)?.text.length], [30_002, 60_000]);
   assert.deepEqual((await texts({ after: all[29_997]?.at ?? '' })).slice(0, 2), ['29999', '30000']);
   const [us = ''] = all[0]?.at.split('-') ?? [];
-  for (const [after, isDropped] of [
-    [all[9]?.at ?? '', false],
-    [`${Number(us) - 1}-0`, true],
+  const missing = `${Number(us) - 1}-0`;
+  for (const [query, isDropped] of [
+    [{ after: all[9]?.at ?? '' }, false],
+    [{ after: missing }, true],
+    [{ after: missing, completeUntilMs: Math.ceil(Number(us) / 1000) }, false],
+    [{ after: '1000-0', completeUntilMs: 2 }, true],
   ] as const) {
     const items: LogItem[] = [];
-    await read({ after }, items);
+    await read(query, items);
     assert.equal(
       items.some((item) => 'dropped' in item),
       isDropped,
-      'a position whose line is missing marks a gap',
+      'a position whose line is missing marks a gap, unless the journal has all that the reader may lack',
     );
   }
   assert.deepEqual([await texts({ tail: 1 }), await texts({ sinceMs: Date.now() + 1 })], [['<3>end'], []]);

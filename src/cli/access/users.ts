@@ -63,7 +63,10 @@ export function addUserCommands(users: Command): void {
       const disabled = await context.ops.disableUser({ name, revokeCreated });
       printRemoved(context, name, disabled, 'disabled; its sessions and personal tokens are revoked');
       await offerRevocation(context, 'disableUser', name, disabled);
-      if (!printsData(context)) printAuditHint(context, name);
+      if (!printsData(context)) {
+        context.terminal.err('Accounts in your apps, such as Samba, stay valid. Remove them there.\n');
+        printAuditHint(context, name);
+      }
       return finishDevices(context, disabled);
     });
   users

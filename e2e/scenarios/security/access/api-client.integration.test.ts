@@ -178,7 +178,9 @@ test('an invited user logs in with a password, and is refused once an admin has 
   assert.match(await run('token create --personal', { env }), /^0 photoncloud_token_.*acts as bert/s);
   assert.match(await run('token create --role viewer --name ci', { env }), /^0 .*acts as pipeline\/ci/s);
   assert.match(await asAdmin('user set-roles bert viewer'), /^0 bert is viewer\n.*stay valid.*pipeline\/ci/s);
-  assert.match(await asAdmin('user disable bert'), /^0 user bert disabled.*pipeline\/ci +viewer +ci .* bert\n$/s);
+  const disabled = await asAdmin('user disable bert');
+  assert.match(disabled, /^0 user bert disabled.*pipeline\/ci +viewer +ci .* bert\n$/s);
+  assert.match(disabled, /Accounts in your apps, such as Samba, stay valid/);
   assert.match(await run('auth whoami', { env }), /^1 .*unknown, expired or revoked/);
 
   const adminEnv = { ...env, PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token };

@@ -174,6 +174,7 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           showResult={(remaining) => (
             <>
               <p>{name} is disabled.</p>
+              <p>Accounts in your apps, such as Samba, stay valid. Remove them there.</p>
               <Remaining name={name} {...remaining} />
             </>
           )}

@@ -49,11 +49,15 @@ after(async () => {
   await cluster?.stop();
 });
 
-test('the test of a backup target finds that its directory is missing', async () => {
+test('a backup target is saved only when its directory exists', async () => {
   await open('Settings');
   const fields = { Name: 'disk', Type: 'Directory of each node', Location: '/srv/backups' };
-  await act(page, 'Add a backup target', fields, /not find \/srv\/backups on node-1/);
+  const dialog = page.getByRole('dialog');
+  await fillIn(page, 'Add a backup target', fields);
+  await dialog.getByRole('button', { name: 'Add a backup target', exact: true }).click();
+  await dialog.getByText(/not find \/srv\/backups on node-1/).waitFor();
   await cluster.first.must('mkdir /srv/backups');
+  await submit(page, 'Add a backup target', 'The test has passed');
   await act(page, 'Test', {}, 'The test has passed');
 });
 

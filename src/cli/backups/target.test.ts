@@ -2,14 +2,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { readRecord } from '#ops/store/read.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { putVolumes } from '#ops/testing/volumes.ts';
 import { ctl, testContext } from '#cli/testing/context.ts';
 
-test('backup target add says that a directory is not tested, and names the command that explains a volume without backups', async () => {
+test('backup target add says if no node could test a directory, and names the command that explains a volume without backups', async () => {
   const bare = testContext();
   const context = { ...bare, openAgents: (await putVolumes(bare)).openAgents };
-  assert.equal(await ctl(context, 'backup', 'target', 'add', 'near', '/srv/backups'), 0);
+  assert.equal(await ctl(bare, 'backup', 'target', 'add', 'near', '/srv/backups'), 0);
   assert.match(
     context.printed.out,
     /^backup-target\/near saved, but not tested\..*daily at 00:00 UTC.*schedules none for other bind mounts/s,
@@ -21,6 +22,25 @@ test('backup target add says that a directory is not tested, and names the comma
   for (const command of advice) await ctl(context, ...command.replace('NAME', 'old').split(' '));
   assert.match(context.printed.out, /^old /m);
   assert.match(context.printed.out, /^No backups: +no service uses it$/m);
+});
+
+test('a directory that no node has is refused, and one that some nodes lack is saved with a warning', async () => {
+  const foreign = [{ source: '/mnt/backup', is_empty: true, writers: [], uses: [] }];
+  const context = { ...testContext(), openAgents: new MemoryAgents({ n1: { foreign }, n2: {}, n4: {} }).openAgents };
+  await putVolumes(context);
+  await putAs(context, keyOf('demo', 'node', 'n4'), { node_id: 'n4', ip: '10.0.0.4', drivers: ['process'] });
+  const add = (...args: string[]) => ctl(context, 'backup', 'target', 'add', 'near', ...args);
+  const savedLocation = async () => (await readRecord(context, 'backup-target', ['near']))?.storage.location;
+
+  await assert.rejects(add('/mnt/bakup/x'), { code: 'invalid_argument', message: /find .mnt.bakup.x on n1, n2$/ });
+  assert.equal(await savedLocation(), undefined);
+
+  assert.equal(await add('/mnt/backup/'), 0);
+  assert.match(context.printed.out, /^backup-target\/near tested and saved/);
+  assert.match(context.printed.err, /node.n4: it runs no containers.*node.n3.*find .mnt.backup on n2; backups fail/s);
+
+  assert.equal(await add('/mnt/later', '--skip-test'), 0);
+  assert.equal(await savedLocation(), '/mnt/later');
 });
 
 test('an SFTP target keeps its host key at the same location, and needs one at another', async () => {

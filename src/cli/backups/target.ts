@@ -36,7 +36,11 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     )
     .option('--force', 'change the location even if the target has backups; copy them first', false)
     .option('--keep-keys', 'change the options of a target, and read no keys', false)
-    .option('--skip-test', 'save an S3 or SFTP target even if a controller cannot write there now', false)
+    .option(
+      '--skip-test',
+      'save the target even if a controller cannot write there, or no node has the directory',
+      false,
+    )
     .run(async (context, name, location, { force, hostKey, keepKeys, minRetention, region, skipTest }) => {
       const newStorage = { location, hostKey, region };
       const keys = keepKeys

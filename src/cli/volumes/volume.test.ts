@@ -53,7 +53,7 @@ test('list explains anonymous volumes', async () => {
 
 test('show names the schedule of the backups', async () => {
   const context = await cluster();
-  await ctl(context, 'backup', 'target', 'add', 'near', '/srv/backups');
+  await ctl(context, 'backup', 'target', 'add', 'near', '/srv/backups', '--skip-test');
   await ctl(context, 'volume', 'show', 'db-data');
   assert.match(context.printed.out, /^Schedule: +@daily \(UTC\)$/m);
 });

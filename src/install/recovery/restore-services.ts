@@ -11,7 +11,7 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
-import { type NewBackupTarget, addBackupTarget } from '#ops/backups/targets.ts';
+import { type NewBackupTarget, saveBackupTarget } from '#ops/backups/targets.ts';
 import { createRun, forEverMs, runRows } from '#ops/jobs/runs.ts';
 import { createMove, moveRows } from '#ops/moves/moves.ts';
 import { changeRecord } from '#ops/store/change.ts';
@@ -109,7 +109,7 @@ export function restoreServices(
     await awaitNode(context, successor.nodeId);
     const { target } = backup;
     if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name))
-      await renewTarget((input) => addBackupTarget(context, input), target);
+      await renewTarget((input) => saveBackupTarget(context, input), target);
     const { tables } = await snapshotOf(context);
     const stillMissingPaths = unsavedPaths(tables).filter((path) =>
       tables.meta?.record.restore?.missing?.paths.includes(path),

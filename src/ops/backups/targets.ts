@@ -1,6 +1,7 @@
 // Adds, lists, tests and removes the targets of backups. No operation returns their keys, or deletes a backup.
 import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
 import { count } from '#model/core/count.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupStorage } from '#model/core/generated.ts';
@@ -18,7 +19,7 @@ import { isRemote } from '#plan/backups/repository.ts';
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { backupSettingsOf, whyReadOnly } from '#plan/backups/settings.ts';
 import { sourcesOf } from '#plan/backups/slot-data.ts';
-import { parseTargetKeys, type NewStorage, storageOf } from '#plan/backups/targets.ts';
+import { locationOf, parseTargetKeys, type NewStorage, storageOf } from '#plan/backups/targets.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
 export interface NewBackupTarget extends NewStorage {
@@ -29,7 +30,7 @@ export interface NewBackupTarget extends NewStorage {
   force?: boolean;
   /** The target has this location already, and keeps its keys. */
   keepKeys?: boolean;
-  /** Saves an S3 or SFTP target without testing it first. */
+  /** Saves the target without testing it first. */
   skipTest?: boolean;
 }
 
@@ -48,17 +49,28 @@ export interface AddedBackupTarget {
   name: string;
   /** The data that `backup exclude` keeps out of backups, perhaps only because there was no target. */
   excluded: string[];
-  /** Absent for a directory, with `skipTest`, and if neither its storage nor its keys have changed. */
+  /** Absent with `skipTest`, if neither its storage nor its keys have changed, and if no node could check a directory. */
   tested?: TestedBackupTarget;
 }
 
 /**
  * Adds a target for backups. Replaces the location and the keys of a target of the same name. An S3 or SFTP target must
- * pass its test first. Throws `invalid_argument`, as `testBackupTarget`, and without `force` `conflict` if the previous
- * location has backups.
+ * pass its test first, and a directory must exist on a node. Throws `invalid_argument`, as `testBackupTarget`, and
+ * without `force` `conflict` if the previous location has backups.
  * @role operator, changes, secret
  */
-export async function addBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
+export async function addBackupTarget(
+  context: SecretsContext & AgentsContext,
+  input: NewBackupTarget,
+): Promise<AddedBackupTarget> {
+  const { location, type } = locationOf(input.location);
+  const needsTest = type === 'directory' && !input.skipTest && !input.keepKeys;
+  const tested = needsTest ? await testNewDirectory(context, input.name, location) : undefined;
+  return { ...(await saveBackupTarget(context, input)), ...(tested && { tested }) };
+}
+
+/** Saves a target as `addBackupTarget` does, but asks no node about a directory. */
+export async function saveBackupTarget(context: SecretsContext, input: NewBackupTarget): Promise<AddedBackupTarget> {
   const { minRetentionDays: days, name } = input;
   const existing = await readRecord(context, 'backup-target', [idOf('backup-target', name)]);
   const storage = storageOf(input, existing?.storage);
@@ -130,9 +142,7 @@ export async function testBackupTarget(
 ): Promise<TestedBackupTarget> {
   const name = idOf('backup-target', input.name);
   const { record } = await readValid(context, 'backup-target', [name]);
-  return isRemote(record)
-    ? testRemote(context, name)
-    : { name, ...(await findDirectory(context, record.storage.location)) };
+  return isRemote(record) ? testRemote(context, name) : testDirectory(context, name, record.storage.location);
 }
 
 /**
@@ -157,25 +167,77 @@ async function testRemote(context: SecretsContext, name: string, trial?: Trial):
   };
 }
 
-/**
- * Asks each node whether it has the directory of a backup target. Throws `api_unreachable` unless some node has the
- * directory, and no node that responds lacks it.
- */
-async function findDirectory(context: AgentsContext, path: string): Promise<Omit<TestedBackupTarget, 'name'>> {
-  const nodes = (await readRecords(context, 'node')).map(({ node_id: id }) => id);
+/** Which nodes have the directory of a backup target. */
+interface DirectorySearch {
+  having: string[];
+  lacking: string[];
+  /** For each other node, why it could not be asked. */
+  unknown: string[];
+}
+
+const directoryAdvice =
+  "Correct the path, or create or mount it there as root. A node's policy can also hide it from this test";
+
+/** Asks each node whether it has a directory. Only the driver for containers can search for one. */
+async function findDirectory(context: AgentsContext, path: string): Promise<DirectorySearch> {
+  const search: DirectorySearch = { having: [], lacking: [], unknown: [] };
+  const nodes: string[] = [];
+  for (const { drivers, node_id: id } of await readRecords(context, 'node'))
+    if (!drivers || drivers.some((driver) => abilitiesOf({ driver }).isContainer)) nodes.push(id);
+    else search.unknown.push(`could not ask node/${id}: it runs no containers`);
+  if (nodes.length === 0) return search;
+
   const query = { sources: [path], projects: [], directory: path };
   const { answers, errors } = await withAgents(context, (agents) =>
     askEachNode(context, nodes, { limitMs: 15_000, atOnce: 32 }, (id, signal) => agents.findData(id, query, signal)),
   );
-  const warnings = [...errors].map(([id, { message }]) => `could not ask node/${id}: ${message}`);
-  const lacking = nodes.filter((id) => answers.get(id)?.some(({ source }) => source === path) === false);
-  if (lacking.length > 0)
-    throw new PhotonError('api_unreachable', `could not find ${path} on ${lacking.join(', ')}`, {
-      next: "Create or mount it there as root, or choose another directory. A node's policy can also hide it from this test",
-    });
-  if (answers.size === 0) throw new PhotonError('api_unreachable', warnings[0] ?? 'the cluster has no node');
+  for (const id of nodes) {
+    const found = answers.get(id);
+    if (!found) search.unknown.push(`could not ask node/${id}: ${errors.get(id)?.message}`);
+    else if (found.some(({ source }) => source === path)) search.having.push(id);
+    else search.lacking.push(id);
+  }
+  return search;
+}
+
+/** Tests a saved directory. Throws `api_unreachable` unless some node has it, and no node that responds lacks it. */
+async function testDirectory(context: AgentsContext, name: string, path: string): Promise<TestedBackupTarget> {
+  const search = await findDirectory(context, path);
+  if (search.lacking.length > 0)
+    throw new PhotonError('api_unreachable', missingOn(path, search), { next: directoryAdvice });
+  if (search.having.length === 0)
+    throw new PhotonError('api_unreachable', search.unknown[0] ?? 'the cluster has no node');
+  return foundDirectory(name, path, search);
+}
+
+/**
+ * Tests a directory before it is saved; undefined if no node responds. Throws `invalid_argument` if all nodes that
+ * respond lack it, as after a typo. Otherwise a node that lacks it is a warning, because it may have no data.
+ */
+async function testNewDirectory(
+  context: AgentsContext,
+  name: string,
+  path: string,
+): Promise<TestedBackupTarget | undefined> {
+  const search = await findDirectory(context, path);
+  if (search.having.length > 0) return foundDirectory(name, path, search);
+  if (search.lacking.length === 0) return undefined;
+  throw new PhotonError('invalid_argument', `nothing was saved: ${missingOn(path, search)}`, {
+    where: `backup-target/${name}`,
+    next: `${directoryAdvice}. To save it anyway, use --skip-test`,
+  });
+}
+
+function missingOn(path: string, { lacking }: DirectorySearch): string {
+  return `could not find ${path} on ${lacking.join(', ')}`;
+}
+
+function foundDirectory(name: string, path: string, search: DirectorySearch): TestedBackupTarget {
+  const warnings = [...search.unknown];
+  if (search.lacking.length > 0) warnings.push(`${missingOn(path, search)}; backups fail there until you create it`);
   return {
-    message: `${path} exists on ${count(answers.size, 'node')}; only a backup shows that it is writable`,
+    name,
+    message: `${path} exists on ${count(search.having.length, 'node')}; only a backup shows that it is writable`,
     warnings,
   };
 }

@@ -20,6 +20,7 @@ const maintenance = (...args: string[]) => cluster.admin.ctl(['cluster', 'mainte
 const problems = async (): Promise<string> => (await cluster.admin.ctl(['problems'])).stdout;
 const nodeOne = async (): Promise<Node> => (await readRecord(cluster, 'nodes/node-1')) as unknown as Node;
 const runningVersion = async (): Promise<unknown> => (await readRecord(cluster, 'liveness/node-1'))?.['version'];
+const agentPid = (): Promise<string> => one.must('systemctl show --value --property MainPID photoncloud-agent');
 const alertAbout = (text: string) =>
   one.waitFor(`the alert "${text}"`, async () => (await alertsOn(one)).includes(text));
 
@@ -70,7 +71,8 @@ test('a window alerts while no machine names an updater, and drains no machine t
   const set = await maintenance('set', '* * * * *', '--time-zone', 'Europe/Berlin');
   t.diagnostic(set.stdout + set.stderr);
   assert.match(set.stdout + set.stderr, /does not update node-1, node-2: its node-agent.toml names no updater/);
-  await alertAbout('has not started its updates: no node has updater');
+  await alertAbout('the maintenance window updates no machine');
+  assert.match((await maintenance('set', '0 4 * * 0')).stdout, /0 4 \* \* 0 in Europe\/Berlin/);
 
   await maintenance('unset');
   await onAll([one, two], async (machine) => {
@@ -144,7 +146,6 @@ test('a release that does not start is rolled back, with an alert, and the node 
 });
 
 test('the next window does not try that release again, and installs the other updates', async () => {
-  const agentPid = (): Promise<string> => one.must('systemctl show --value --property MainPID photoncloud-agent');
   const pidBefore = await agentPid();
   await one.must('rm /run/reboot-required');
   await publish(one, 4);
@@ -152,6 +153,17 @@ test('the next window does not try that release again, and installs the other up
   assert.match(await result(), /succeeded: node-1: installed 1 package.*skipped PhotonCloud 98.0.0\n/);
   assert.deepEqual([await installed(one), await agentPid()], ['4 installed', pidBefore]);
   await alertAbout('has skipped PhotonCloud 98.0.0: the machine has rolled back from it');
+});
+
+test('node update-os does not try that release again while it is on hold', async () => {
+  const pidBefore = await agentPid();
+  // The window has finished the package, so leave it unfinished again.
+  await one.must('dpkg --unpack /srv/98.0.0.deb; apt-mark hold photoncloud');
+  const output = await one.must('PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl node update-os node-1 --yes 2>&1');
+  assert.match(output, /installed 1 package; no reboot needed/);
+  assert.equal(await agentPid(), pidBefore);
+  assert.match(await one.must('apt-mark showhold'), /^photoncloud$/m);
+  await one.must('apt-mark unhold photoncloud');
 });
 
 test('a single server installs a release of its format, reboots, and has no problem of the window afterwards', async () => {

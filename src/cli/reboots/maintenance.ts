@@ -1,11 +1,10 @@
 // cluster maintenance set|show|unset: manages the window in which the machines install their updates.
 import type { Command } from '@commander-js/extra-typings';
 import { commandLine } from '#model/core/advice.ts';
-import { span } from '#model/core/duration.ts';
+import { parseDuration, span } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { MaintenanceStatus } from '#ops/reboots/maintenance.ts';
 import { visible } from '#platform/terminal.ts';
-import { durationFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printText, printWarnings } from '#cli/output/result.ts';
 
@@ -13,8 +12,10 @@ export function addMaintenanceCommands(cluster: Command): void {
   const group = cluster.command('maintenance');
   group
     .command('set <schedule>')
-    .option('--time-zone <zone>', 'time zone of the schedule, such as Europe/Berlin', 'UTC')
-    .addOption(durationFlag('--duration <duration>', 'for how long a machine may begin its update', '4h'))
+    .option('--time-zone <zone>', 'time zone of the schedule, such as Europe/Berlin; UTC for a new window')
+    .option('--duration <duration>', 'for how long a machine may begin its update; 4h for a new window', (text) =>
+      parseDuration(text, '--duration'),
+    )
     .run(async (context, schedule, { duration: durationMs, timeZone }) =>
       printStatus(context, await context.ops.setMaintenanceWindow({ schedule, timeZone, durationMs })),
     );

@@ -46,6 +46,11 @@ export const rebootReasons = {
     ({ node, problem }) => `the rolling OS update has stopped at ${node}: ${problem}`,
     advise`fix the cause, and run node update-os again. To acknowledge it instead: ${commandFor('cancelActivity', { kind: 'os-update' })}`,
   ),
+  maintenance_without_nodes: row(
+    {},
+    () => 'the maintenance window updates no machine: no node has the updater apt and allows reboots',
+    advise`on each machine, set updater = "apt" under [os_update] in node-agent.toml, and restart its agent. Or remove the window: ${commandFor('unsetMaintenanceWindow')}`,
+  ),
   maintenance_not_started: row(
     { opened_at: 'text', problem: 'text' },
     ({ opened_at: at, problem }) => `the maintenance window of ${at} has not started its updates: ${problem}`,

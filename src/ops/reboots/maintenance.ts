@@ -1,7 +1,7 @@
 // Sets, shows and removes the maintenance window. The controller starts its updates.
 import { type Advice, advise, commandFor, warningFields, type WithActions } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { ClusterMeta } from '#model/core/generated.ts';
+import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -14,6 +14,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { lacksUpdater } from '#plan/reboots/impact.ts';
 import { restartSeals } from '#plan/reboots/sealing.ts';
 import {
+  hasNoPackageSource,
   isTooOldForWindow,
   lastWindowOf,
   maintainedNodes,
@@ -36,42 +37,48 @@ export interface MaintenanceStatus extends WithActions {
   warnings: string[];
 }
 
-const defaultDurationMs = 4 * 3_600_000;
-const minDurationMs = 60_000;
-const maxDurationMs = 86_400_000;
+const defaultDurationS = 4 * 3600;
+const minDurationS = 60;
+const maxDurationS = 86_400;
 
 /**
  * Makes the machines install their updates at each time of a cron schedule, one after another. This accepts the
- * downtime of their reboots. By default, the time zone is UTC, and a window lasts four hours. Throws
- * `invalid_argument`.
+ * downtime of their reboots. An omitted time zone or duration stays as it is; a new window has UTC and four hours.
+ * Throws `invalid_argument`.
  * @role operator, changes
  */
 export async function setMaintenanceWindow(
   context: OpContext,
   input: { schedule: string; timeZone?: string | undefined; durationMs?: number | undefined },
 ): Promise<MaintenanceStatus> {
-  const { durationMs = defaultDurationMs, schedule: cron, timeZone = 'UTC' } = input;
-  const problem = scheduleProblem({ cron, time_zone: timeZone });
+  const durationS = input.durationMs === undefined ? undefined : Math.round(input.durationMs / 1000);
+  const since = timestamp(context.clock.now());
+  await changeRecord(context, 'cluster', [], (meta) => {
+    const previous = meta.maintenance_window;
+    const window = {
+      cron: input.schedule,
+      time_zone: input.timeZone ?? previous?.time_zone ?? 'UTC',
+      duration_s: durationS ?? previous?.duration_s ?? defaultDurationS,
+      since,
+    };
+    checkWindow(window);
+    return sameJson({ ...previous, since }, window) ? meta : { ...meta, maintenance_window: window };
+  });
+  return showMaintenanceWindow(context);
+}
+
+/** Throws `invalid_argument` if the schedule, the time zone or the duration is wrong. */
+function checkWindow(window: NonNullable<ClusterMeta['maintenance_window']>): void {
+  const problem = scheduleProblem(window);
   if (problem)
     throw new PhotonError(
       'invalid_argument',
       `the ${problem.field === 'cron' ? 'schedule' : 'time zone'} ${problem.message}`,
     );
-  if (durationMs < minDurationMs || durationMs > maxDurationMs)
+  if (window.duration_s < minDurationS || window.duration_s > maxDurationS)
     throw new PhotonError('invalid_argument', 'the duration of the window is out of range', {
       expected: 'from 1m to 24h',
     });
-
-  const window = { cron, time_zone: timeZone, duration_s: Math.round(durationMs / 1000) };
-  const since = timestamp(context.clock.now());
-  await changeRecord(context, 'cluster', [], (meta) => {
-    const isUnchanged = sameJson(meta.maintenance_window, {
-      ...window,
-      since: meta.maintenance_window?.since ?? since,
-    });
-    return isUnchanged ? meta : { ...meta, maintenance_window: { ...window, since } };
-  });
-  return showMaintenanceWindow(context);
 }
 
 /**
@@ -119,14 +126,14 @@ function warningsOf(meta: ClusterMeta, tables: ClusterTables, hasChannel: boolea
   if (isTooOldForWindow(meta))
     warnings.push(advise`no window starts until you finish the upgrade: ${commandFor('finishUpgrade')}`);
 
-  const nodes = [...tables.nodes.values()].map(({ record }) => record);
-  for (const [cause, leftOut] of Map.groupBy(nodes, whyNotMaintained)) {
-    if (cause === undefined) continue;
-    const remedy = cause === lacksUpdater ? '. Set updater = "apt" under [os_update] there, and restart its agent' : '';
-    warnings.push(`the window does not update ${leftOut.map(({ node_id: id }) => id).join(', ')}: ${cause}${remedy}`);
-  }
+  const maintained = maintainedNodes(tables);
+  if (maintained.length === 0) warnings.push('the window updates no machine');
 
-  for (const node of maintainedNodes(tables))
+  const nodes = [...tables.nodes.values()].map(({ record }) => record);
+  for (const [cause, leftOut] of Map.groupBy(nodes, whyNotMaintained))
+    if (cause !== undefined) warnings.push(leftOutWarning(leftOut, cause));
+
+  for (const node of maintained)
     if (restartSeals(tables, node))
       warnings.push(`${node.node_id} gets no reboot and no new release: that would leave the cluster sealed`);
   if (!hasChannel)
@@ -134,4 +141,13 @@ function warningsOf(meta: ClusterMeta, tables: ClusterTables, hasChannel: boolea
       advise`you get no alert if an update fails. To add a channel: ${commandFor('addAlertChannel', { name: 'NAME' })}`,
     );
   return warnings;
+}
+
+function leftOutWarning(leftOut: readonly Node[], cause: string): string | Advice {
+  const nodes = leftOut.map(({ node_id: id }) => id);
+  const warning = `the window does not update ${nodes.join(', ')}: ${cause}`;
+  if (cause === lacksUpdater) return `${warning}. Set updater = "apt" under [os_update] there, and restart its agent`;
+  if (cause === hasNoPackageSource)
+    return advise`${warning}. To install a bundle: ${commandFor('updateOs', { nodes })}`;
+  return warning;
 }

@@ -188,16 +188,11 @@ test('a window does not start beside a run of an operator, a failed member of th
     cluster.put('reboot', { steps, timeout_s: 600, done: 0, since: timestamp(cluster.nowMs) });
   };
   const keepFormat = (cluster: ModelCluster): void => cluster.put('cluster', { ...metaOf(cluster), format: 3 });
-  const forbid = (cluster: ModelCluster): void => {
-    change(cluster, 'a', { policy: { reboot: false } });
-    change(cluster, 'b', { os_update: { updater: 'rauc' } });
-  };
   const voters = [true, true, false].map((isHealthy, at) => ({ hosts: [`10.0.0.${at}`], isHealthy }));
 
   for (const [prepare, facts, problem] of [
     [startOwnRun, {}, /another reboot or update/],
     [keepFormat, {}, /upgrade was not finished/],
-    [forbid, {}, /no node has updater/],
     [undefined, { voters }, /member of the store was down/],
     [undefined, { voters: undefined }, /members of the store were unknown/],
   ] as const) {
@@ -208,6 +203,22 @@ test('a window does not start beside a run of an operator, a failed member of th
     assert.equal(runOf(cluster)?.window, undefined);
     assert.match(problemsOf(cluster), problem);
   }
+});
+
+test('a window without any machine is a problem before it opens, and starts no run', () => {
+  const cluster = clusterOf();
+  change(cluster, 'a', { policy: { reboot: false } });
+  assert.equal(problemsOf(cluster), '');
+
+  change(cluster, 'b', { os_update: { updater: 'rauc' } });
+  assert.match(problemsOf(cluster), /^the maintenance window updates no machine/);
+  after(cluster, dayS);
+  assert.equal(runOf(cluster), undefined);
+  assert.match(problemsOf(cluster), /^the maintenance window updates no machine/);
+
+  const { maintenance_window: _window, ...meta } = metaOf(cluster);
+  cluster.put('cluster', meta);
+  assert.equal(problemsOf(cluster), '');
 });
 
 test('a clock that was a year ahead does not keep the windows closed', () => {

@@ -33,6 +33,8 @@ const stepTimeoutS = 3600;
 const maxProblemLength = 1024;
 const otherRun = 'another reboot or update had not ended';
 
+export const hasNoPackageSource = 'it is updated with RAUC bundles, and not from package sources';
+
 const timeOf = (text: string): number => parseTimestamp(text) ?? 0;
 
 /** Checks whether the cluster may have agents that ignore `unattended`, and would install any release. */
@@ -68,7 +70,7 @@ export function openingsOf(meta: ClusterMeta | undefined, schedules: Schedules, 
 export function whyNotMaintained({ os_update: report, policy }: Node): string | undefined {
   if (policy?.reboot === false) return forbidsReboot;
   if (!report) return lacksUpdater;
-  return report.updater === 'rauc' ? 'the format of the release in a RAUC bundle is unknown' : undefined;
+  return report.updater === 'rauc' ? hasNoPackageSource : undefined;
 }
 
 /** Checks whether `planWindow` has anything to decide. */
@@ -177,14 +179,21 @@ function whyBlocked(tables: ClusterTables, { hasCriticalProblem, voters }: Windo
   return undefined;
 }
 
-/** Returns why the last window has not started its updates, until all its machines have checked for updates. */
+/**
+ * Returns that the window has no machine to update, even before it opens. Otherwise returns why the last window has not
+ * started its updates, until all its machines have checked for updates.
+ */
 export function windowFailure(tables: ClusterTables): Explained | undefined {
-  const last = tables.meta && lastWindowOf(tables.meta.record);
-  if (last?.problem === undefined) return undefined;
+  const meta = tables.meta?.record;
+  if (!meta?.maintenance_window) return undefined;
 
   const nodes = maintainedNodes(tables);
+  if (nodes.length === 0) return explain('maintenance_without_nodes');
+
+  const last = lastWindowOf(meta);
+  if (last?.problem === undefined) return undefined;
   const hasCaughtUp = ({ os_update: report }: Node): boolean =>
     report?.state === 'done' && timeOf(report.update ?? '') >= timeOf(last.opened_at);
-  if (nodes.length > 0 && nodes.every(hasCaughtUp)) return undefined;
+  if (nodes.every(hasCaughtUp)) return undefined;
   return explain('maintenance_not_started', { opened_at: last.opened_at, problem: last.problem });
 }

@@ -138,7 +138,7 @@ export const machineTexts: CommandTexts = {
   },
   'cluster maintenance set': {
     summary: 'set when the machines install their updates',
-    text: 'In each window, the machines whose node-agent.toml names the updater apt install the updates of their operating system and of PhotonCloud, one after another. A machine reboots if its updates need that, and apps that cannot move are down meanwhile.',
+    text: 'In each window, the machines whose node-agent.toml names the updater apt install the updates of their operating system and of PhotonCloud, one after another. A machine reboots if its updates need that, and apps that cannot move are down meanwhile. An option that you omit keeps its value.',
     args: { schedule: 'when a window opens: five cron fields, or a name such as @weekly' },
     examples: { 'Update each Sunday from 04:00': 'cluster maintenance set "0 4 * * 0" --time-zone Europe/Berlin' },
   },

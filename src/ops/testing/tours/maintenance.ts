@@ -15,7 +15,10 @@ export const tour: Tour = async (ops, context) => {
   const status = await ops.setMaintenanceWindow(context, input);
   assert.equal(status.window?.duration_s, 4 * 3600);
   assert.match(status.next_at ?? '', /T19:00:00/);
-  assert.match(status.warnings.join('\n'), /does not update n1: .*names no updater.*\nyou get no alert/);
+  assert.match(
+    status.warnings.join('\n'),
+    /^the window updates no machine\n.*does not update n1: .*names no updater.*\nyou get no alert/,
+  );
   assert.deepEqual(await ops.showMaintenanceWindow(context), status);
 
   // The run of a window waits for its next machine, and an operator's reboot replaces it.
@@ -28,6 +31,13 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'reboot'), { steps, timeout_s: 60, done: 1, since, window });
   await ops.startReboot(context, { steps: [step], timeoutMs: 1000 });
   assert.match((await ops.showMaintenanceWindow(context)).last?.result ?? '', /another reboot or update had not ended/);
+
+  // An omitted option keeps its value.
+  await ops.setMaintenanceWindow(context, { schedule: '@weekly', durationMs: 7_200_000 });
+  await putAs(context, keyOf('demo', 'node', 'n2'), { node_id: 'n2', ip: '10.0.0.2', os_update: { updater: 'rauc' } });
+  const changed = await ops.setMaintenanceWindow(context, { schedule: '@daily' });
+  assert.partialDeepStrictEqual(changed.window, { cron: '@daily', time_zone: 'Asia/Tokyo', duration_s: 7200 });
+  assert.match(changed.warnings.join('\n'), /does not update n2: .*RAUC.*node update-os n2/);
 
   assert.deepEqual(await ops.unsetMaintenanceWindow(context), { changed: true });
   assert.deepEqual(await ops.unsetMaintenanceWindow(context), { changed: false });

@@ -131,7 +131,11 @@ function massLossFindings({ nodes, tables }: IndexedFacts): ClusterFinding[] {
 
 function windowFindings({ tables }: IndexedFacts): ClusterFinding[] {
   const failure = windowFailure(tables);
-  return failure ? [findingOf('cluster', failure, { since: tables.meta?.record.last_maintenance?.opened_at })] : [];
+  if (!failure) return [];
+
+  const { last_maintenance: last, maintenance_window: window } = tables.meta?.record ?? {};
+  const since = failure.reason === 'maintenance_not_started' ? last?.opened_at : window?.since;
+  return [findingOf('cluster', failure, { since })];
 }
 
 /** For how long an upgrade counts as under way, after an agent has started with the newest version. */

@@ -293,6 +293,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   startRebalance: nodes,
   suggestMissingPolicies: () => show('see the missing policies', 'suggestMissingPolicies', {}),
   uncordonNode: nodePage,
+  unsetMaintenanceWindow: () => page('open the maintenance window', '/settings/maintenance'),
   updateOs: nodes,
 
   // Certificates

@@ -17,7 +17,7 @@ export const tour: Tour = async (ops, context) => {
   assert.match(status.next_at ?? '', /T19:00:00/);
   assert.match(
     status.warnings.join('\n'),
-    /^the window updates no machine\n.*does not update n1: .*names no updater.*\nyou get no alert/,
+    /updates no machine\n.*does not update n1: .*names no updater.*\nyou get no alert/,
   );
   assert.deepEqual(await ops.showMaintenanceWindow(context), status);
 

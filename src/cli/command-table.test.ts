@@ -38,7 +38,6 @@ const samples: Record<string, string> = {
   format: 'slack',
   ip: '10.0.0.1',
   memory: '512',
-  network: 'wireguard',
   output: 'yaml',
   port: '80',
   prefer: 'own',

@@ -205,6 +205,16 @@ test('in a mesh that is only for containers, another node reaches no port of the
   const { app, far, node } = hosts;
   assert.equal(await call(far, own.address, unmarked), other.address);
   await load({ ...state, relays: [], isForContainers: true });
-  assert.equal(await arrives(node, far, own.address, unmarked), false);
+  for (const port of [allowed, unmarked]) assert.equal(await arrives(node, far, own.address, port), false);
   assert.equal(await call(app, other.container, allowed), own.container);
+});
+
+test('in such a mesh, a device reaches the open ports, and neither another port nor another address', async () => {
+  const { app, far, node } = hosts;
+  await load({ ...state, relays: [], isForContainers: true, api: { ip: node.ip, port: allowed } });
+  await sh(far, `ip route add ${node.ip} via ${own.address}`);
+  assert.equal(await call(far, own.address, allowed, { localAddress: device }), device);
+  assert.equal(await arrives(node, far, own.address, unmarked, device), false);
+  assert.equal(await arrives(node, far, node.ip, allowed, device), false);
+  assert.equal(await arrives(app, far, own.container, allowed, device), false);
 });

@@ -28,7 +28,7 @@ import {
   withPeers,
   withRanges,
 } from '#plan/network/wireguard/peers.ts';
-import { openPorts } from '#plan/network/wireguard/device-ports.ts';
+import { openPorts, withDeviceAccess } from '#plan/network/wireguard/device-ports.ts';
 import { wireguardTable } from '#plan/network/nftables/wireguard.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { watchTable } from '#platform/system/nftables.ts';
@@ -314,7 +314,6 @@ export class Wireguard implements WireguardPart {
     const { snapshot } = this.#pass;
     const peers = known.valid.map(({ record }) => record);
     const state = withRanges(saved, snapshot.firewall?.ranges);
-    if (state.isForContainers) return withPeers(state, peers, known.unreadable, publicKey);
     const { mode, listen, table } = snapshot.caddy;
     const served = {
       table: mode === 'off' ? undefined : table,
@@ -323,6 +322,9 @@ export class Wireguard implements WireguardPart {
       streams: listeningStreams(snapshot, (route) => state.open[route.protocol].includes(route.listen)),
       apis: controllers?.apis() ?? [],
     };
+    if (state.isForContainers)
+      return withPeers(withDeviceAccess(state, peers, served), peers, known.unreadable, publicKey);
+
     const withLocalSettings = {
       ...state,
       relays: hostsOfUrls(storeEndpoints()),

@@ -23,7 +23,7 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, node: Comm
     .addOption(
       new Option(
         '--network <name>',
-        'how nodes reach each other; wireguard: across sites and NAT, and as a VPN for your devices. It cannot change later (default: direct)',
+        'how nodes reach each other; wireguard: across sites and NAT. It cannot change later (default: direct)',
       ).choices(['direct', 'wireguard'] as const),
     )
     .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)

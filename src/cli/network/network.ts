@@ -1,5 +1,4 @@
-// network enable: turns on the WireGuard mesh for the containers of an installed cluster, and shows which nodes are
-// connected.
+// network enable: turns on the WireGuard mesh of an installed cluster, and shows which nodes are connected.
 import type { Command } from '@commander-js/extra-typings';
 import { commandLine } from '#model/core/advice.ts';
 import { exitCodes } from '#model/core/errors.ts';

@@ -66,7 +66,7 @@ export function PairDevice() {
 
 /** Shows the configuration of a new device. */
 function Pairing({ device, privateKey }: { device: ResultOf<'addDevice'>; privateKey: string }) {
-  const { dashboards, ingress } = device;
+  const { dashboards, ingress, via } = device;
   const configuration = deviceConfiguration(device, privateKey);
   // Browsers would add `.txt` to the name of a text file.
   const download = (): void =>
@@ -85,6 +85,10 @@ function Pairing({ device, privateKey }: { device: ResultOf<'addDevice'>; privat
         {ingress.length === 0
           ? 'No node serves routes yet.'
           : `The host names of your apps must resolve to ${ingress.join(', ')}.`}
+      </p>
+      <p className="muted">
+        The device dials {via.endpoint}. If that machine is behind a router, forward this UDP port, and enter the public
+        address as Endpoint in the app.
       </p>
     </>
   );

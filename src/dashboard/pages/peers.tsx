@@ -1,4 +1,4 @@
-// The nodes and devices of the WireGuard mesh. A cluster without one shows nothing.
+// The nodes and devices of the WireGuard mesh. In a cluster without one, an operator can turn it on.
 import { lazy, type ReactNode, Suspense } from 'react';
 import { useCurrentUser, useMay } from '#dashboard/api/current-user.ts';
 import { useRecords } from '#dashboard/api/queries.ts';
@@ -10,10 +10,14 @@ import { Table } from '#dashboard/ui/table.tsx';
 
 const PairDevice = lazy(async () => ({ default: (await import('./pair-device.tsx')).PairDevice }));
 
-/** Returns the action that pairs a device; undefined unless the user may, and the cluster has a mesh for devices. */
+function hasMesh(cluster: RecordOf<'cluster'> | undefined): boolean {
+  return cluster?.network === 'wireguard' || cluster?.container_network === 'wireguard';
+}
+
+/** Returns the action that pairs a device; undefined unless the user may, and the cluster has a mesh. */
 function usePairing(): ReactNode {
   const [cluster] = useRecords('cluster').data ?? [];
-  if (!useMay('addDevice') || cluster?.network !== 'wireguard') return undefined;
+  if (!useMay('addDevice') || !hasMesh(cluster)) return undefined;
   return (
     <Suspense>
       <PairDevice />
@@ -21,16 +25,44 @@ function usePairing(): ReactNode {
   );
 }
 
-/** Lists the peers of the WireGuard mesh, if there are any. */
+/** Shows an operator how a cluster without peers gets a VPN. */
+function NoPeers() {
+  const [cluster] = useRecords('cluster').data ?? [];
+  if (!useMay('enableNetwork') || !cluster) return null;
+
+  const isOn = hasMesh(cluster);
+  const notes = ['you can then pair devices', 'containers on different nodes connect through it', 'no app restarts'];
+  const enable = (
+    <Action
+      label="Turn on WireGuard"
+      title="Turn on the WireGuard mesh"
+      operation="enableNetwork"
+      input={{}}
+      changes={[{ subject: 'WireGuard mesh', action: 'create', notes }]}
+      command={commandLine('enableNetwork')}
+    />
+  );
+  return (
+    <Section title="WireGuard mesh" actions={!isOn && enable}>
+      <p className="muted">
+        {isOn ? 'Waiting for the first machine.' : 'It is a VPN for phones and laptops.'} Each machine needs the package
+        wireguard-tools.
+      </p>
+    </Section>
+  );
+}
+
+/** Lists the peers of the WireGuard mesh. */
 export function Peers() {
-  const { data: peers = [] } = useRecords('peer');
+  const { data: peers } = useRecords('peer');
   const pairing = usePairing();
   const caller = useCurrentUser().data?.name;
   // The role that adds devices also deletes those of other users.
   const isOperator = useMay('addDevice');
   const mayDelete = ({ owner, type }: RecordOf<'peer'>): boolean =>
     type === 'device' && (isOperator || owner?.user === caller);
-  if (peers.length === 0) return null;
+  if (!peers) return null;
+  if (peers.length === 0) return <NoPeers />;
   return (
     <Section title="WireGuard mesh" note={peers.length} actions={pairing}>
       <Table

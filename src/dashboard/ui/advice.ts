@@ -281,7 +281,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   deleteDevice: nodes,
   deleteNode: (input) => run(`delete the node ${input.node}`, 'deleteNode', input, input.force ? 'it leaves the cluster, even with instances or data' : 'it leaves the cluster'),
   drainNode: nodePage,
-  enableNetwork: () => run('turn the network on', 'enableNetwork', {}, 'the nodes connect their containers by WireGuard'),
+  enableNetwork: () => run('turn the network on', 'enableNetwork', {}, 'the nodes connect their containers by WireGuard, and admit VPN devices'),
   explainPolicy: (input) => show(`see whether ${input.source} may call ${input.target}`, 'explainPolicy', input),
   leaveNode: ({ node }) => run(`remove the node ${node}`, 'leaveNode', { node, timeoutMs: 3_600_000 }, 'it is drained, and then deleted. Keep this page open until then'),
   listNodes: nodes,

@@ -325,7 +325,7 @@ async function keptCluster(
       'invalid_argument',
       `the network of the cluster ${clusterId} is ${actual}, and cannot change`,
       {
-        next: advise`Omit --network and --wireguard-range, or install a new cluster${place ? '' : advise`. To connect only the containers by WireGuard: ${commandFor('enableNetwork')}`}`,
+        next: advise`Omit --network and --wireguard-range, or install a new cluster${place ? '' : advise`. For VPN devices, and WireGuard between containers: ${commandFor('enableNetwork')}`}`,
       },
     );
   const mesh = await meshAt(place);

@@ -310,7 +310,7 @@ const localCommands = {
   diagnoseHere: ['doctor', { topics: optionalArgs, context: option('--context') }],
   importPool: ['node pool import', { name: arg, disk: arg }],
   init: ['cluster init', { environment: requiredOption('--environment'), storeDirectory: option('--store-dir') }],
-  install: ['install', { hardened: toggle('--hardened'), network: option('--network'), restore: option('--restore') }],
+  install: ['install', { hardened: toggle('--hardened'), restore: option('--restore') }],
   listControlPlane: ['cluster control-plane list'],
   listPools: ['node pool list'],
   mountPool: ['node pool mount', { name: arg }],

@@ -2782,7 +2782,7 @@ export interface ClusterMeta {
    */
   network?: 'direct' | 'wireguard';
   /**
-   * Whether a cluster with the `network` `direct` has a WireGuard mesh for the calls between containers. `network enable` sets it. With `none`, the nodes remove that mesh again.
+   * Whether a cluster with the `network` `direct` has a WireGuard mesh for the calls between containers, and for users' devices. `network enable` sets it. With `none`, the nodes remove that mesh again.
    *
    * @default "none"
    */

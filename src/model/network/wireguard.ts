@@ -21,8 +21,8 @@ export function wireguardRangeOf(
 type MeshSettings = Pick<ClusterMeta, 'container_network' | 'network' | 'wireguard_range'>;
 
 /**
- * Returns the range of a WireGuard mesh that carries only the calls between containers; undefined if the cluster has no
- * such mesh.
+ * Returns the range of a WireGuard mesh that carries only the calls between containers, and users' devices; undefined
+ * if the cluster has no such mesh.
  */
 export function containerMeshOf(meta: MeshSettings | undefined): string | undefined {
   return meta?.container_network === 'wireguard' && meta.network !== 'wireguard'

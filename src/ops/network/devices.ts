@@ -2,16 +2,17 @@
 import { advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Peer, User } from '#model/core/generated.ts';
+import type { ClusterMeta, Peer, User } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { endpointAt, isInRange, wireguardRangeOf } from '#model/network/wireguard.ts';
+import { anyMeshOf, endpointAt, wireguardRangeOf } from '#model/network/wireguard.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { listKind, readEntries, readRecords } from '#ops/store/read.ts';
 import type { Revocation } from '#model/access/revocation.ts';
 import type { Entry } from '#model/store/entry.ts';
-import { assignAddress, hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { assignAddress, peersIn } from '#plan/network/wireguard/addresses.ts';
+import { apiPortsAt } from '#plan/network/wireguard/device-ports.ts';
 import { ownedBy } from '#plan/network/wireguard/device-owners.ts';
 
 /** What a device needs for its configuration. */
@@ -39,32 +40,34 @@ export async function addDevice(
   context: OpContext,
   { name, publicKey, user }: { name: string; publicKey: string; user?: string | undefined },
 ): Promise<AddedDevice> {
-  const range = wireguardRangeOf((await readValid(context, 'cluster', [])).record);
+  const { record: meta } = await readValid(context, 'cluster', []);
+  const range = anyMeshOf(meta);
   if (range === undefined)
-    throw new PhotonError(
-      'unsupported',
-      'could not add the device: this cluster was installed without WireGuard, and cannot get a VPN later',
-      {
-        next: advise`To reach one service: ${commandFor('portForward', { service: 'SERVICE' })}. For a VPN, create a new cluster with: ${commandFor('install', { network: 'wireguard' })}`,
-      },
-    );
+    throw new PhotonError('unsupported', 'could not add the device: the cluster has no WireGuard mesh yet', {
+      next: advise`Install the package wireguard-tools on each machine, then run: ${commandFor('enableNetwork')}`,
+    });
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
-  const dashboards = apis.filter((api) => isInRange(range, hostsOfUrls([api]).join()));
-  const ingress = (await readRecords(context, 'node')).flatMap(({ ip, roles }) =>
-    roles?.includes('ingress') ? [ip] : [],
+  const ingressNodes = (await readRecords(context, 'node')).flatMap(({ node_id: id, roles }) =>
+    roles?.includes('ingress') ? [id] : [],
   );
   return retryOnConflict(async () => {
     const peers = peersIn(await listKind(context, 'peer'));
     if (peers.valid.some(({ record }) => record.type === 'device' && record.name === name))
-      throw new PhotonError('already_exists', `the device ${name} exists already`, {
-        next: advise`Choose another name, or first run: ${commandFor('deleteDevice', { name })}`,
-      });
-    const gateway = peers.valid.find(
-      ({ record }) => record.type === 'node' && hostsOfUrls(dashboards).includes(record.address),
-    )?.record;
+      throw new PhotonError(
+        'already_exists',
+        `the device ${name} exists already, and the cluster has no copy of its private key`,
+        {
+          next: advise`Choose another name. For a new key, delete the device with ${commandFor('deleteDevice', { name })}, and add it again`,
+        },
+      );
+
+    const nodePeers = peers.valid.flatMap(({ record }) => (record.type === 'node' ? [record] : []));
+    const ingress = nodePeers.filter((peer) => ingressNodes.includes(peer.name)).map(({ address }) => address);
+    const dashboards = nodePeers.flatMap((peer) => dashboardsAt(peer, meta, apis));
+    const gateway = nodePeers.find((peer) => dashboardsAt(peer, meta, apis).length > 0);
     if (gateway?.endpoint === undefined)
       throw new PhotonError('not_found', 'no controller runs on a node of the mesh, and a device dials such a node', {
-        next: 'Start photoncloud-controller, then run the command again',
+        next: advise`Start photoncloud-controller, or see why its node is not in the mesh: ${commandFor('listProblems')}`,
       });
     const owner = await findOwner(context, user);
     const { record } = assignAddress(range, peers, {
@@ -92,6 +95,15 @@ export async function addDevice(
     const added = { name, address: record.address, range, via: gatewayInfo, dashboards, ingress };
     return { ...added, ...(owner && { owner: owner.record.name }) };
   });
+}
+
+/**
+ * Returns the URLs at which devices reach the controllers of a node. In a mesh that was turned on later, those listen
+ * at the node's endpoint, to which its firewall leads the devices.
+ */
+function dashboardsAt({ address, endpoint }: Peer, meta: ClusterMeta, apis: readonly string[]): string[] {
+  const listenAddress = wireguardRangeOf(meta) === undefined ? endpoint : address;
+  return apiPortsAt(listenAddress, apis).map((port) => `https://${address}:${port}`);
 }
 
 /**

@@ -1,5 +1,6 @@
-// Turns on the WireGuard mesh for the containers of an installed cluster. Nodes keep their addresses, and no app
-// restarts.
+// Turns on the WireGuard mesh of an installed cluster, for its containers and for users' devices. Nodes keep their
+// addresses, and no app restarts.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
@@ -22,8 +23,9 @@ export interface EnabledNetwork {
 }
 
 /**
- * Turns on the WireGuard mesh for containers, or gives it another range. `waitConnected` shows whether the nodes
- * follow. Throws `invalid_argument` if the range is invalid or in use, or if that of `install` would have to change.
+ * Turns on the WireGuard mesh for containers and devices, or gives it another range. `waitConnected` shows whether the
+ * nodes follow. Throws `invalid_argument` if the range is invalid or in use, or if that of `install` or of a device would
+ * have to change.
  * @role operator, changes
  */
 export async function enableNetwork(
@@ -49,9 +51,23 @@ export async function enableNetwork(
     wireguard_range: range,
   });
   validated('cluster', enabled(meta));
+  if (range !== current) await refuseWithDevices(context, current);
   if (range !== current || meta.container_network !== 'wireguard') await refuseUsedRange(context, range);
   const { changed } = await changeRecord(context, 'cluster', [], enabled);
   return { changed, since_install: false, range };
+}
+
+/** Throws if the mesh has a device, whose configuration names the current range. */
+async function refuseWithDevices(context: OpContext, current: string): Promise<void> {
+  const device = (await readRecords(context, 'peer')).find(({ type }) => type === 'device');
+  if (!device) return;
+  throw new PhotonError(
+    'invalid_argument',
+    `the device ${device.name} has its address in ${current}, so that range cannot change`,
+    {
+      next: advise`Delete all devices first, and add them again afterwards. See: ${commandFor('listPeers')}`,
+    },
+  );
 }
 
 /** Throws if the WireGuard range overlaps a node's address or its range for containers. */

@@ -5,6 +5,7 @@
 // passes only if the agent's table has marked it as allowed. Only this machine, its bridges and its peers send into the
 // tunnel. WireGuard's own packets stay out of it, as they would circle there. A peer's ICMP errors count only for its
 // own connections.
+import type { Peer } from '#model/core/generated.ts';
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 import { isForwarding, otherPeersOf, routedRanges, type WireguardState } from '#plan/network/wireguard/peers.ts';
 import { marked } from './local-calls.ts';
@@ -15,22 +16,19 @@ export const wireguardTable = 'photoncloud-wireguard';
 
 /**
  * Renders an nftables script that replaces the table of the node's WireGuard interface in one transaction. Other nodes
- * reach this machine, and users' devices only its `open` ports; a mesh that is only for containers admits just ICMP.
+ * reach this machine, but just by ICMP in a mesh that was turned on later. Users' devices reach only its `open` ports.
  * Calls between containers pass only if the agent's own table has marked them as allowed. Forged source addresses are
- * dropped. The chain `incoming` runs before Docker translates published ports.
+ * dropped. The chain `incoming` runs before any port is translated, as by Docker.
  */
 export function wireguardRules(state: WireguardState): string {
-  const { address, containers, isForContainers, open, range } = state;
-  const nodes = [address, ...otherPeersOf(state).flatMap((peer) => (peer.type === 'node' ? [peer.address] : []))];
+  const { address, containers, open, range } = state;
+  const addressesOf = (type: Peer['type']): string[] =>
+    otherPeersOf(state).flatMap((peer) => (peer.type === type ? [peer.address] : []));
   const tunnel = quoted(wireguardInterface);
   const toLocalContainers = containers ? [`ip daddr ${containers.own} fib daddr type unicast`] : [];
-  const toMachine = [
-    `ip daddr ${address} ip saddr @nodes accept`,
-    `ip daddr ${address} tcp dport @open_tcp accept`,
-    `ip daddr ${address} udp dport @open_udp accept`,
-  ];
   return replacement(wireguardTable, [
-    set('nodes', 'ipv4_addr', nodes),
+    set('nodes', 'ipv4_addr', [address, ...addressesOf('node')]),
+    set('device_addresses', 'ipv4_addr', addressesOf('device')),
     set(
       'ranges',
       'ipv4_addr',
@@ -67,13 +65,13 @@ export function wireguardRules(state: WireguardState): string {
       `udp dport ${wireguardPort} drop`,
       // A node sends its errors about a call, such as for a packet that is too large, from its own address.
       ...toLocalContainers.map((to) => `${to} ip saddr @nodes meta l4proto icmp ct state related ${marked} accept`),
-      // A mesh for containers must not open a way around the firewalls between the machines.
-      ...(isForContainers ? [`ip daddr ${address} ip saddr @nodes meta l4proto icmp accept`] : toMachine),
+      ...admittedToMachine(state).map((packets) => `ip daddr ${address} ${packets} accept`),
       `ip daddr ${address} meta l4proto icmp ct state related accept`,
       `ip daddr ${address} drop`,
       ...(isForwarding(state) ? ['ip daddr @nodes accept', `ip daddr ${range} ct direction reply accept`] : []),
       'drop',
     ]),
+    ...apiChains(state),
     // A machine that masquerades as a router would lend its address in the mesh to its neighbours.
     chain('into_tunnel', 'filter hook forward priority -5', [
       `oifname != ${tunnel} accept`,
@@ -96,6 +94,22 @@ export function wireguardRules(state: WireguardState): string {
     // The refusal of a call has no mark.
     chain('to_containers', undefined, [`${marked} accept`, 'ct state related ct direction reply accept', 'drop']),
   ]);
+}
+
+/** Returns the matches of the packets that peers may send to this machine. */
+function admittedToMachine({ isForContainers }: WireguardState): string[] {
+  const toOpenPorts = ['tcp dport @open_tcp', 'udp dport @open_udp'];
+  if (!isForContainers) return ['ip saddr @nodes', ...toOpenPorts];
+
+  // Such a mesh must not give nodes a way around the firewalls between them.
+  return ['ip saddr @nodes meta l4proto icmp', ...toOpenPorts.map((ports) => `ip saddr @device_addresses ${ports}`)];
+}
+
+/** Renders the chain that leads devices to a controller that listens outside the mesh; none without one. */
+function apiChains({ address, api }: WireguardState): string[] {
+  if (!api) return [];
+  const toApi = `iifname ${quoted(wireguardInterface)} ip daddr ${address} tcp dport ${api.port}`;
+  return [chain('to_api', 'nat hook prerouting priority dstnat', [`${toApi} dnat ip to ${api.ip}`])];
 }
 
 /**

@@ -24,8 +24,10 @@ export interface WireguardState {
    * none.
    */
   containers?: { own: string; others: NodeRange[] };
-  /** The mesh was turned on later, and carries only the calls between containers. */
+  /** The mesh was turned on later: nodes use it only for the calls between their containers. */
   isForContainers?: true;
+  /** In such a mesh, where the controller of this machine listens. Devices reach it at that port of `address`. */
+  api?: { ip: string; port: number };
 }
 
 /** A peer as `wg show` lists it. */

@@ -1,4 +1,5 @@
-// A household's server, and a laptop that is paired in the dashboard: docs/guides/sites.md and examples/samba.
+// A household's server with the defaults, and a laptop that is paired in the dashboard: docs/guides/sites.md and
+// examples/samba.
 // The tests continue one story. zbar reads the QR code, and the laptop has Debian's wg-quick and smbclient.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
@@ -12,7 +13,7 @@ import { act, fillIn } from '#testing/forms.ts';
 import { patienceMs } from '#testing/scratch.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { aptPostgresImport, type AptRepository, serveApt } from '#e2e/machines/apt.ts';
-import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';
 import { addProgramsImage, machineProgramsImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { containerOf, directoryOf, mustCtl } from '#e2e/machines/moving.ts';
@@ -36,8 +37,11 @@ const follow = (page: Page, name: string) => page.getByRole('link', { name, exac
 const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
 
 /** Sends a request to the app, through the VPN. */
-const curl = (path: string, flags = ''): Promise<Output> =>
-  laptop.run(`curl -fsS -m 5 -u family:${passwords.family} -H 'Host: files.internal' ${flags} http://${inVpn}/${path}`);
+const curl = (path: string, flags = '', host = inVpn): Promise<Output> =>
+  laptop.run(`curl -fsS -m 5 -u family:${passwords.family} -H 'Host: files.internal' ${flags} http://${host}/${path}`);
+
+const connects = async (from: Machine, host: string, port: number): Promise<boolean> =>
+  (await from.run(`timeout 3 bash -c '</dev/tcp/${host}/${port}'`)).code === 0;
 
 /** Runs commands of smbclient, through the VPN. */
 const smb = (user: 'anna' | 'ben', share: string, commands: string): Promise<Output> =>
@@ -96,8 +100,7 @@ async function connect(configuration: string): Promise<void> {
 before(async () => {
   cluster = await installCluster({
     name: 'household',
-    flags: '--network wireguard',
-    machines: [{ roles: 'ingress' }, { name: 'laptop', joins: false }],
+    machines: [{ roles: 'ingress' }, { name: 'laptop', joins: false }, { name: 'attic', joins: false }],
     system: 'debian-13',
   });
   server = cluster.first;
@@ -136,6 +139,20 @@ test("a node builds the example's Samba from Debian's package, and both services
   assert.ok(apt.requests.some((name) => name.startsWith('samba_')));
 });
 
+test('`peer add` names the step that a default cluster lacks, and the dashboard takes it without a restart', async () => {
+  assert.match(
+    await failureOf(cluster.admin.ctl(['network', 'peer', 'add', 'early'])),
+    /photoncloud-ctl network enable/,
+  );
+  const container = await containerOf(server, 'files-samba');
+
+  await follow(admin, 'Nodes');
+  await act(admin, 'Turn on WireGuard');
+  await button(admin, 'Pair a device').waitFor();
+  assert.match(await ctl('network', 'enable', wait), /already requested/);
+  assert.equal(await containerOf(server, 'files-samba'), container);
+});
+
 test('the QR code connects a laptop to the app, and its private key stays in the browser', async () => {
   await ctl('user', 'invite', 'anna', '--role', 'viewer');
   const requests: string[] = [];
@@ -150,7 +167,6 @@ test('the QR code connects a laptop to the app, and its private key stays in the
   await admin.getByRole('row', { name: 'anna-laptop' }).getByText('device of anna').waitFor();
 
   await connect(configuration);
-  assert.notEqual((await laptop.run(`timeout 3 bash -c '</dev/tcp/${inVpn}/22'`)).code, 0);
 
   const [, privateKey = assert.fail(configuration)] = /^PrivateKey = (\S+)$/m.exec(configuration) ?? [];
   const publicKey = (await laptop.must('wg pubkey', { input: privateKey })).trim();
@@ -159,6 +175,27 @@ test('the QR code connects a laptop to the app, and its private key stays in the
     (await server.run(`(journalctl; grep -rahF ${key} /var/lib/photoncloud*) | grep -caF ${key}`)).code === 0;
   assert.deepEqual([isSent(publicKey), await isOnServer(publicKey)], [true, true]);
   assert.deepEqual([isSent(privateKey), await isOnServer(privateKey)], [false, false]);
+});
+
+test('the laptop reaches the dashboard, and no other port or address of the server', async () => {
+  assert.match(await laptop.must(`curl -fsSk https://${inVpn}:8443/`), /<title>PhotonCloud/);
+
+  const gateway = (
+    await server.must('docker network inspect bridge --format "{{(index .IPAM.Config 0).Gateway}}"')
+  ).trim();
+  await server.must('systemd-run --unit private busybox httpd -f -p 8099');
+  await laptop.waitFor('the private port', () => connects(laptop, server.ip, 8099));
+  for (const port of [8099, 2379]) assert.equal(await connects(laptop, inVpn, port), false, String(port));
+
+  // The owner of a device can send any address into the tunnel.
+  const tunnel = `home${tunnels}`;
+  await laptop.must(`wg set ${tunnel} peer $(wg show ${tunnel} peers) allowed-ips 0.0.0.0/0
+    ip route add ${gateway} dev ${tunnel}; ip route add ${server.ip} dev ${tunnel} table 7
+    ip rule add ipproto tcp to ${server.ip} table 7`);
+  for (const host of [server.ip, gateway])
+    for (const port of [80, 2379, 8099]) assert.equal(await connects(laptop, host, port), false, `${host}:${port}`);
+  await laptop.must('ip rule delete table 7');
+  await outputOf(curl(''));
 });
 
 test("a user reads their own folder, and not another's, even by a symlink in the common one", async () => {
@@ -239,8 +276,26 @@ test('a user with a role for one stack pairs nothing, and deletes their own lost
 });
 
 test('a device without an owner outlasts the users, as one of version 2.0.0 does', async () => {
-  await connect(await ctl('network', 'peer', 'add', 'television'));
+  const add = 'photoncloud-ctl network peer add television --out /root/photoncloud.conf';
+  assert.doesNotMatch(await server.must(`${add} 2>&1`), /PrivateKey/);
+  assert.match(await failureOf(server.run(add)), /the file exists already/);
+  await connect(await server.read('/root/photoncloud.conf'));
   await ctl('user', 'disable', 'ben');
   await ctl('user', 'delete', 'ben');
   await outputOf(curl(''));
+});
+
+test('a device reaches the routes of a second node, which gets no way to the ports for devices', async () => {
+  const attic = cluster.machine(3);
+  await attic.must(await joinCommand(cluster.admin, '--roles=ingress'));
+  await laptop.waitFor('the app at the second node', () => outputOf(curl('', '', '10.212.0.2')));
+
+  await attic.must(`ping -c 1 -w ${patienceMs / 1000} ${inVpn}`);
+  for (const port of [80, 445, 8443]) assert.equal(await connects(attic, inVpn, port), false, String(port));
+});
+
+test('after a reboot of the server, the device connects as before', async () => {
+  await server.reboot();
+  await laptop.waitFor('the app', () => outputOf(curl('')));
+  await laptop.waitFor('the dashboard', () => laptop.must(`curl -fsSk -m 5 https://${inVpn}:8443/`));
 });

@@ -2,12 +2,11 @@
 // the store and the operator, and the permissions of all clients.
 // Guarantees: never overwrites a record or a file.
 import { randomUUID } from 'node:crypto';
-import { access, constants, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { stringify } from 'smol-toml';
 import { commandLine } from '#model/core/advice.ts';
-import { fileError, makeDirectory } from '#platform/system/files.ts';
+import { refuseToOverwrite, writeNewFile } from '#cli/core/new-file.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -211,21 +210,6 @@ async function refuseExisting({ store, clusterId, endpoints }: DirectContext): P
   });
 }
 
-/** Throws if the file exists, or if its directory can't be written. It creates the directory. */
-async function refuseToOverwrite(file: string): Promise<void> {
-  if (await stat(file).catch(() => undefined))
-    throw new PhotonError('already_exists', 'the file exists already, and init never overwrites', {
-      where: file,
-      next: 'Choose another path, or remove the file',
-    });
-  // Checks the directory first: once the cluster exists, init can't run again to write the file.
-  const directory = dirname(resolve(file));
-  makeDirectory(directory);
-  await access(directory, constants.W_OK).catch((thrown: unknown) => {
-    throw fileError(directory, thrown);
-  });
-}
-
 /** Writes a new configuration file with the cluster's id, endpoints and credentials. */
 async function saveConfig({ clusterId, endpoints, connection }: DirectContext, file: string): Promise<void> {
   const { username, caFile: ca_file, certFile: cert_file, keyFile: key_file, passwordFile: password_file } = connection;
@@ -237,5 +221,5 @@ async function saveConfig({ clusterId, endpoints, connection }: DirectContext, f
     // Absolute paths, because ctl may read the file from any directory.
     ...Object.fromEntries(files.flatMap(([name, path]) => (path === undefined ? [] : [[name, resolve(path)]]))),
   };
-  await writeFile(file, stringify({ cluster }), { flag: 'wx', mode: 0o600 });
+  await writeNewFile(file, stringify({ cluster }));
 }

@@ -121,8 +121,8 @@ export const networkTexts: CommandTexts = {
     examples: { 'See which services are connected': 'network mesh connections shop-db' },
   },
   'network enable': {
-    summary: 'connect the containers of all nodes by WireGuard',
-    text: 'Connect the nodes by WireGuard, so that containers reach each other at their addresses, and show which nodes are connected. No app restarts.',
+    summary: 'turn on WireGuard, for containers and VPN devices',
+    text: 'Connect the nodes by WireGuard, so that containers reach each other at their addresses, and show which nodes are connected. Laptops and phones can then join as VPN devices. No app restarts.',
     examples: { 'Turn it on in an installed cluster': 'network enable' },
     guides: ['sites'],
   },
@@ -132,10 +132,10 @@ export const networkTexts: CommandTexts = {
     guides: ['sites'],
   },
   'network peer add': {
-    summary: 'add a device, and print its WireGuard configuration',
+    summary: 'add a device, and create its WireGuard configuration',
     args: device,
     examples: {
-      'Save the configuration for a laptop': 'network peer add laptop > photoncloud.conf',
+      'Save the configuration for a laptop': 'network peer add laptop --out photoncloud.conf',
       'Add a device that ends with the user anna': 'network peer add anna-phone --owner anna',
     },
   },

@@ -5,6 +5,7 @@ import { call, RequestError } from '#dashboard/api/client.ts';
 import type { InputOf, OperationName, ProgressOf } from '#dashboard/api/types.ts';
 import type { WithActions } from '#model/core/advice.ts';
 import { placeOf } from '#model/stacks/added-files.ts';
+import { listAccess } from '#model/grants/access-names.ts';
 import { Changes, type Preview, splitChanges } from './changes.tsx';
 import { Empty, Failure, Loaded, Notice, Section } from './layout.tsx';
 import { Paragraph, printable, Status, wordsOf } from './text.tsx';
@@ -185,7 +186,7 @@ export function Review({ dryRun, empty, hint }: { dryRun: DryRun | undefined; em
       <Changes changes={splitChanges(changes).own.map(({ action, subject }) => ({ action, subject }))} />
       {requests.map(({ id, service, access }) => (
         <Notice key={id} tone="warn" title={`${service} needs a grant of host access`}>
-          <code>{printable(access.join(', '))}</code>
+          <code>{printable(listAccess(access))}</code>
         </Notice>
       ))}
     </>

@@ -1,6 +1,7 @@
 // Reasons that are about the access of a service to its machine: grants, and the policy of a node.
 import { advise, commandFor } from '#model/core/advice.ts';
 import { row } from '#model/core/reason-row.ts';
+import { listAccess } from './access-names.ts';
 
 /** Returns the advice for an image without a trusted signature. `found`: a `MissingSignature`. */
 function signatureAdvice(image: string, found: string | undefined): string {
@@ -43,7 +44,7 @@ export const grantReasons = {
     { service: 'text', lacks: 'text', access: 'texts', spec_sha256: 'text?' },
     ({ access, lacks }) => {
       const other = grantedInstead[lacks];
-      return `needs access to the machine (${access.join(', ')}), which ${other === undefined ? 'no operator has granted' : `is granted only for ${other}`}`;
+      return `needs access to the machine (${listAccess(access)}), which ${other === undefined ? 'no operator has granted' : `is granted only for ${other}`}`;
     },
     (_, { lacks, service }) =>
       lacks === 'revision'

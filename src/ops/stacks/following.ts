@@ -27,6 +27,7 @@ import { recordIn } from '#plan/core/entries.ts';
 import { type CommitRequest, commitProgress, describeDeployed, followingObstacles } from '#plan/stacks/following.ts';
 import { lineageOf } from '#plan/stacks/deployments.ts';
 import { refuseAsParent } from '#plan/stacks/previews.ts';
+import { listAccess } from '#model/grants/access-names.ts';
 import { diffBundle } from './deploy.ts';
 import { basisOfCommit, deployCommit, putText, readCommit } from './commit.ts';
 import { readDeployKey, readText, remoteOf } from './git-logins.ts';
@@ -155,7 +156,7 @@ export async function* diffRepository(
       ...warnings,
       ...requests.map(
         ({ access, service }) =>
-          `The commit waits for an operator's approval: ${service} asks for ${access.join(', ')}`,
+          `The commit waits for an operator's approval: ${service} asks for ${listAccess(access)}`,
       ),
     ],
   };

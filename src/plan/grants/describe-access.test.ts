@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { listAccess } from '#model/grants/access-names.ts';
 import { describeHostAccess } from './describe-access.ts';
 
 test('access that leads to root is called full control, even if it is read-only', () => {
@@ -55,6 +56,11 @@ test('limited access says what it permits', () => {
     'user:app',
   ])
     assert.doesNotMatch(describeHostAccess(access), /full control/, access);
+});
+
+test('the pattern for anonymous volumes is shown in words', () => {
+  assert.match(describeHostAccess('data:media_app.at.*'), /^the anonymous volumes of media_app, [^*]+$/);
+  assert.equal(listAccess(['data:media_app.at.*', 'data:films']), 'the anonymous volumes of media_app, data:films');
 });
 
 test('a hostile value can neither move the cursor nor reorder the text', () => {

@@ -1,6 +1,7 @@
 // Says in plain words what host access permits. Pure.
 // Guarantees: the result is one line without control characters. An access that is not known to be limited is not
 // called limited: the words inform an operator, and enforce nothing.
+import { anonymousVolumesIn } from '#model/grants/access-names.ts';
 import { parseAccess } from './host-access.ts';
 
 const fullControl = 'full control of the machine';
@@ -85,6 +86,9 @@ function describePath(path: string, isWritable: boolean): [string, string] {
   return [`${path}, writable`, 'reads, changes and deletes every file there, and uses every socket there'];
 }
 
+/** Checks whether write access to a path of the machine leads to root. */
+export const givesFullControl = (path: string): boolean => describePath(path, true)[1] === fullControl;
+
 function describeUser(user: string): string {
   if (user.split(':').some((part) => /^(0+|root|docker|disk|shadow|sudo|wheel|lxd)$/.test(part))) return fullControl;
   return 'uses all files and processes of this user and group';
@@ -92,6 +96,13 @@ function describeUser(user: string): string {
 
 /** Describes one kind of host access: what it is, and what it allows. */
 function partsOf(access: string): [string, string] {
+  const anonymousVolumes = anonymousVolumesIn(access);
+  if (anonymousVolumes)
+    return [
+      `${anonymousVolumes}, if it has any, such as a VOLUME of its image`,
+      'only apps with a grant may then use them, and the app trusts what earlier apps have written there',
+    ];
+
   const { kind, value } = parseAccess(access);
   switch (kind) {
     case 'read':
@@ -120,7 +131,7 @@ function partsOf(access: string): [string, string] {
     case 'data':
       return [
         `the cluster's volume ${value}`,
-        'an app with access to the machine trusts it, and so every app that has used it before',
+        'only apps with a grant may then use it, and the app trusts what earlier apps have written there',
       ];
     case 'name':
       return [

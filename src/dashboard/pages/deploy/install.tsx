@@ -11,6 +11,7 @@ import { Facts, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { FoldedField, usePastedVariables } from '#dashboard/ui/pasted-variables.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
 import { Output, printable } from '#dashboard/ui/text.tsx';
+import { listAccess } from '#model/grants/access-names.ts';
 import { summaryOf } from './app-cards.tsx';
 import { AppLogo } from './app-logo.tsx';
 import { useProgress } from './progress.tsx';
@@ -114,7 +115,7 @@ function About({ shown }: { shown: Shown }) {
   const warnings = {
     'It cannot be installed': refused,
     'It needs access to its machine, which an operator must grant': access.map(
-      (request) => `${request.service}: ${request.access.join(', ')}`,
+      (request) => `${request.service}: ${listAccess(request.access)}`,
     ),
     'The template has publicly known passwords': fixed,
     'Viewers can read these passwords': readable,

@@ -7,6 +7,7 @@ import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { gapAfter, grantAfter, type ServiceChange } from '#plan/apps/services/grant-changes.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import { recordsOf } from '#plan/explain/findings/facts.ts';
+import { listAccess } from '#model/grants/access-names.ts';
 import { type Why } from './parts.ts';
 
 /** Returns sentences about what a service asks for and what is granted; none if it is confined and has no grant. */
@@ -33,7 +34,7 @@ export function grantLines(why: Why, name: string): string[] {
       ? 'this spec'
       : 'another spec';
   const parts = [
-    `granted${by === undefined ? '' : ` by ${by}`}${at === undefined ? '' : ` at ${at}`}: ${grant.access.join(', ') || 'only what ran before'}`,
+    `granted${by === undefined ? '' : ` by ${by}`}${at === undefined ? '' : ` at ${at}`}: ${listAccess(grant.access) || 'only what ran before'}`,
     ...(coversLaterRevisions || grantedSpec !== undefined ? [`for ${coverage}`] : []),
     ...(image === undefined ? [] : [`with the image ${image}`]),
   ];

@@ -20,13 +20,20 @@ export async function askEngine<T = Answer>(socketPath: string, path: string, en
   return read(socketPath, `/v${negotiateApi(engine ?? (await readEngineVersion(socketPath)))}${path}`);
 }
 
+/** Checks whether a proxy of the socket refuses to get a path. Throws if the socket does not respond. */
+export async function isForbidden(socketPath: string, path: string, engine: EngineVersion): Promise<boolean> {
+  const { status } = await get(socketPath, `/v${negotiateApi(engine)}${path}`);
+  return status === 403;
+}
+
+function get(socketPath: string, path: string) {
+  return exchange({ socketPath, path, headers: { host: 'docker' } }, { timeoutMs: 5000, maxAnswerBytes: 4_000_000 });
+}
+
 /** Gets a path of the container engine's API, and returns the parsed response. */
 async function read<T>(socketPath: string, path: string): Promise<T> {
   try {
-    const { status, text } = await exchange(
-      { socketPath, path, headers: { host: 'docker' } },
-      { timeoutMs: 5000, maxAnswerBytes: 4_000_000 },
-    );
+    const { status, text } = await get(socketPath, path);
     // Such as from a proxy of the socket, which may refuse a part of the API.
     if (status !== 200) throw new Error(`GET ${path} was answered with status ${status}`);
     return JSON.parse(text) as T;

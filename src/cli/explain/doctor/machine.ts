@@ -9,7 +9,8 @@ import { migrateFile, pathsOf } from '#model/nodes/node-files.ts';
 import type { DockerdFacts, MachineFacts } from '#plan/explain/doctor/facts.ts';
 import { missingLimits } from '#plan/apps/instances/engine-limits.ts';
 import { runcVersionOf } from '#plan/grants/runc.ts';
-import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';
+import { hasUsernsRemap } from '#plan/volumes/id-remap.ts';
+import { askEngine, isForbidden, readEngineVersion } from '#platform/system/engine-request.ts';
 import { listTable } from '#platform/system/nftables.ts';
 import { listensAt } from '#platform/system/procfs.ts';
 import { isProxmoxHost, readProxmox } from '#platform/system/proxmox.ts';
@@ -69,8 +70,14 @@ async function dockerdAt(socketPath: string): Promise<DockerdFacts | undefined> 
     Version?: string;
   };
   if (parts.some(({ Name: name }) => name?.startsWith('Podman'))) return undefined;
-  const runc = runcVersionOf({ Components: parts });
-  return { version: found, runc, liveRestore: info['LiveRestoreEnabled'] === true, missingLimits: missingLimits(info) };
+  return {
+    version: found,
+    runc: runcVersionOf({ Components: parts }),
+    liveRestore: info['LiveRestoreEnabled'] === true,
+    missingLimits: missingLimits(info),
+    hasProxy: await isForbidden(socketPath, '/plugins', version),
+    hasUsernsRemap: hasUsernsRemap(info),
+  };
 }
 
 /** Returns the systemd unit that runs the agent; undefined if systemd does not run it. */

@@ -10,6 +10,7 @@ import { checkBackupTargets } from './backup-targets.ts';
 import { checkClock } from './clock.ts';
 import type { DoctorFacts } from './facts.ts';
 import { checkFloatingAddress } from './floating-address.ts';
+import { checkHardening } from './hardening.ts';
 import { checkClusterKeys, checkKeyFiles } from './key-files.ts';
 import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
@@ -129,6 +130,7 @@ function checkHost({ agent, store }: DoctorFacts): Finding[] {
   const { machine, nodeId } = agent.value;
   return [
     ...checkMachine(machine),
+    ...checkHardening(machine.dockerd, store.meta),
     ...checkProxmoxHost(machine, store.nodes, nodeId),
     ...checkFaults(store, nodeId),
     ...checkNetwork(machine, store.nodes, nodeId),

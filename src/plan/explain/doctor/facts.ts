@@ -143,6 +143,9 @@ export interface DockerdFacts {
   runc: string;
   liveRestore: boolean;
   missingLimits: string[];
+  /** The agent's socket has refused a request that the agent does not need. */
+  hasProxy?: boolean;
+  hasUsernsRemap?: boolean;
 }
 
 /** What real packets to and from containers have shown. */

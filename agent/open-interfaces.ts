@@ -51,6 +51,7 @@ import { findSidecarUser } from '#agent/network/sidecars/user.ts';
 import { openOwnStore } from './store.ts';
 import { createMeasure, engineDiskOf, storageOf, unusableDisksOf } from '#agent/explain/usage/measure.ts';
 import { measureMtu } from '#agent/nodes/network-paths.ts';
+import { findUnwritablePaths } from '#agent/volumes/unwritable-paths.ts';
 import { findLowDisks } from '#agent/volumes/low-disks.ts';
 import { findLostBackups } from '#agent/volumes/saved-backups.ts';
 import { previousBindMountFinder } from '#agent/volumes/used-paths.ts';
@@ -129,6 +130,8 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     measureMtu,
     lowDisks: (bindMounts) => findLowDisks(config, [...storageOf(drivers), ...bindMounts]),
     previousBindMounts: previousBindMountFinder(config.data_dir, clock),
+    unwritablePaths: (bindMounts) =>
+      findUnwritablePaths(bindMounts, handlerParts.readIdRemap, config.policy.host_access),
     lostBackups: () => findLostBackups(config.data_dir),
     readMountinfo: (pid) => readKernelFile(`/proc/${pid}/mountinfo`),
 

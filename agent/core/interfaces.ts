@@ -32,6 +32,7 @@ import type { Platform } from '#plan/apps/instances/report.ts';
 import type { LocalNetwork } from './local-network.ts';
 import type { Part } from './part.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
+import type { UnwritablePath } from '#plan/core/unit.ts';
 
 /** Facts about the machine. */
 export interface MachineFacts {
@@ -163,6 +164,8 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   lowDisks?: (bindMounts: readonly string[]) => Promise<LowDisk[]>;
   /** Notes the current bind mounts, and returns the earlier ones that still have files. Never rejects. */
   previousBindMounts?: (bindMounts: readonly string[]) => Promise<string[]>;
+  /** Returns those of these bind mounts to which no container can write; undefined if unknown. Never rejects. */
+  unwritablePaths?: (bindMounts: readonly string[]) => Promise<UnwritablePath[] | undefined>;
   /** Returns the ids of the node's newest backups that their directory target no longer has. Never rejects. */
   lostBackups?: () => Promise<string[]>;
   /** Reads /proc/PID/mountinfo; undefined if the process has exited. Never rejects. */

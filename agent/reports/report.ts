@@ -43,6 +43,7 @@ import { commit, type Outcome, type Write } from '#store/commit.ts';
 import type { Fences } from '#agent/apps/fences.ts';
 import type { Session } from '#agent/store/session.ts';
 import { getRecord } from '#store/read.ts';
+import { unwritableMountsOf } from '#plan/volumes/unwritable-mounts.ts';
 
 export interface ReportView {
   snapshot: NodeSnapshot;
@@ -355,6 +356,7 @@ export class Reporter {
       routed: routedAddressOf(view.snapshot, work),
       member: servedSubset(view.snapshot.mesh.served, assignment),
       writtenVolumes: view.written?.get(name),
+      unwritableMounts: unwritableMountsOf(assignment, view.snapshot.unwritablePaths),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),
       ...(unit.known && unit.value && image?.includes('@sha256:') && { imageDigest: image }),
     };

@@ -19,6 +19,7 @@ import type { UnitSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
+import { isEmpty } from '#platform/system/files.ts';
 import { copyFromImage, type Fill, unpackArchive } from './podman-fill.ts';
 import type { DockerVolumes } from './volumes.ts';
 
@@ -191,16 +192,6 @@ interface Parts {
   to: Docker.Container;
   /** It says that the volume is not filled yet. */
   marker: Docker.Volume;
-}
-
-/** Checks whether a directory is empty; false if the agent can't read it. */
-export async function isEmpty(path: string): Promise<boolean> {
-  const directory = await opendir(path).catch(() => undefined);
-  try {
-    return (await directory?.read()) === null;
-  } finally {
-    await directory?.close();
-  }
 }
 
 /** Removes a directory. The function `rm` of Node would hold the names of all its files. */

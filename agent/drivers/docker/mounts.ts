@@ -20,11 +20,11 @@ import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { isScratch, mountPointsIn } from '#plan/grants/new-directories.ts';
 import { fileLabelOf } from '#plan/grants/relabel.ts';
-import { type IdRemap, isRemappedUser } from '#plan/volumes/id-remap.ts';
+import { type IdRemap, isRemappedUser, remappedOwner } from '#plan/volumes/id-remap.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { readMounts } from '#platform/system/fstab.ts';
 import { readBootId } from '#platform/system/machine-id.ts';
-import { isEmpty } from './fill.ts';
+import { isEmpty } from '#platform/system/files.ts';
 import type { DataPlace } from './foreign-data.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';
 import type { DockerVolumes } from './volumes.ts';
@@ -259,13 +259,13 @@ export class ContainerMounts {
     if (source.kind === 'volume') {
       const directory = await volumes.checkUse(source.name, source.isExternal);
       if (source.isFile) return pinFile(pins, name + filePinSuffix, source, directory);
-      if (directory !== undefined) await this.#giveToContainers(directory, source.name);
+      if (directory !== undefined) await this.#giveToContainers(directory);
       if (!source.isPrivate) return source.name;
       // The directory of a volume with a driver or options is empty while Docker has not mounted it.
       return pinPrivate(pins, name + volumePinMark + source.name, source.name, await volumes.directoryOf(source.name));
     }
     return withHostPath(source, ceiling, async (found) => {
-      if (source.kind === 'write') await this.#giveToContainers(found.held, source.path);
+      if (source.kind === 'write') await this.#giveToContainers(found.held);
       if (source.isPrivate && (found.stats.isDirectory() || found.stats.isFile()))
         return pinPrivate(pins, name, source.path, found.held);
       const isDeviceDirectory = source.kind === 'device' && found.stats.isDirectory();
@@ -278,21 +278,18 @@ export class ContainerMounts {
   }
 
   /**
-   * If Docker remaps users, gives an empty directory to root of the containers, as Docker does with those that it
-   * creates. The owner of other data stays, and gets a warning.
+   * If Docker remaps users, gives an empty directory the ids with which containers see its present owner. Other data
+   * keeps its owner: the instance reports it as unwritable.
    */
-  async #giveToContainers(directory: string, source: string): Promise<void> {
+  async #giveToContainers(directory: string): Promise<void> {
     const remap = await this.#options.readIdRemap();
     if (!remap) return;
 
     const stats = await stat(directory);
     const isWorldWritable = (stats.mode & 0o002) !== 0;
     if (!stats.isDirectory() || isWorldWritable || isRemappedUser(remap, stats.uid)) return;
-    if (await isEmpty(directory)) return chown(directory, remap.uid, remap.gid);
-    this.#options.log.warn(
-      { source },
-      `containers can't write to this directory, because Docker has userns-remap. If they must, add ${remap.uid} to the uid of each file, and ${remap.gid} to its gid`,
-    );
+    const { gid, uid } = remappedOwner(remap, stats);
+    if (await isEmpty(directory)) await chown(directory, uid, gid);
   }
 
   #warn(error: unknown): void {

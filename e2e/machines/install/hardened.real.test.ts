@@ -210,6 +210,71 @@ test('exec and the host network are refused with the reason, and a debug shell w
   assert.match(await waitFor('exec', () => ctl('exec files -- cat /data/own/note')), /kept/);
 });
 
+test("doctor confirms each part, and an app's own directories are writable without a warning", async () => {
+  const { stdout: checks } = await first.run('photoncloud-ctl doctor machine');
+  for (const check of ['strict_sandbox', 'socket_proxy', 'userns_remap'])
+    assert.match(checks, new RegExp(`PASS +${check} `));
+
+  // A deployer's relative directory becomes a volume.
+  const app = { image: busyboxImage, volumes: ['./config:/config'] };
+  await first.write('/srv/sent/compose.yaml', JSON.stringify({ services: { app } }));
+  await first.write('/srv/sent/config/settings', 'sent\n');
+  await first.must('chmod -R a+rX /srv/sent');
+  const deployer = await cluster.addUser('deployer');
+  const { code, stderr, stdout } = await deployer.ctl([
+    'stack',
+    'deploy',
+    'sent',
+    '-f',
+    '/srv/sent/compose.yaml',
+    wait,
+  ]);
+  assert.equal(code, 0, stdout + stderr);
+  assert.doesNotMatch(stdout + stderr, /can't write/);
+  assert.equal(await inside(first, 'sent-app', 'cd /config; echo new >>settings; cp settings b; cat b'), 'sent\nnew');
+});
+
+test("the deployment, problems and why name the user's directories that an app can't write, and the fix", async () => {
+  await first.must(`mkdir -p /srv/player/config; cd /srv; mkdir 'my media' films open empty
+    touch player/config/old 'my media/old' films/old open/old; chown -R 1000:1000 'my media' empty; chmod 777 open`);
+  const volumes = ['/srv/my media:/media', '/srv/films:/films:ro', '/srv/open:/open', '/srv/empty:/empty'];
+  const services = {
+    app: { image: busyboxImage, user: '1000:1000', volumes },
+    admin: { image: busyboxImage, volumes: ['./config:/config'] },
+  };
+  await first.write('/srv/player/compose.yaml', JSON.stringify({ services }));
+  const deployed = await ctl(`stack deploy player -f /srv/player/compose.yaml --allow-host-access ${wait}`);
+  assert.match(deployed, /the anonymous volumes of player_app/);
+  await inside(first, 'player-app', 'touch /open/new /empty/new; ! touch /media/new');
+
+  const fixes = [
+    'sudo chown -R --from=0 200000:200000 /srv/player/config',
+    "sudo chown -R --from=1000 201000:201000 '/srv/my media'",
+  ];
+  const fixesIn = (text: string) => [...new Set(text.match(/sudo chown -R \S+ \S+ ('.*?'|[\w/]+)/g))].sort();
+  const problems = async (): Promise<string> => (await first.run('photoncloud-ctl problems')).stdout;
+  const why = async (service: string): Promise<string> => (await first.run(`photoncloud-ctl why ${service}`)).stdout;
+  const answers = [deployed, await problems(), (await why('player-app')) + (await why('player-admin'))];
+  console.log(answers.join('\n'));
+  for (const answer of answers) assert.deepEqual(fixesIn(answer), fixes, answer);
+
+  for (const fix of fixes) await first.must(fix.replace('sudo ', ''));
+  await inside(first, 'player-app', 'touch /media/new /media/old');
+  await inside(first, 'player-admin', 'touch /config/new /config/old');
+  await waitFor('the end of the problems', async () => !(await problems()).includes("can't write") || undefined);
+});
+
+test("a deployment whose app exits because it can't write fails with the fix", async () => {
+  const app = { image: busyboxImage, command: 'touch /films/new', restart: 'always', volumes: ['/srv/films:/films'] };
+  await first.write('/srv/crash/compose.yaml', JSON.stringify({ services: { app } }));
+  const deploy = ['stack', 'deploy', 'crash', '-f', '/srv/crash/compose.yaml', '--allow-host-access', wait];
+  const { code, stderr, stdout } = await cluster.admin.ctl(deploy);
+  console.log(stdout + stderr);
+  await ctl('stack delete crash --yes');
+  assert.equal(code, 1);
+  assert.match(stdout + stderr, /sudo chown -R --from=0 200000:200000 \/srv\/films/);
+});
+
 test('images are built from a Dockerfile and by a script', async () => {
   await first.write('/srv/site/Dockerfile', `FROM ${busyboxImage}\nRUN echo built >/built; chown 33 /built\n`);
   await first.write('/srv/site/compose.yaml', 'services: { web: { build: . } }');
@@ -309,6 +374,7 @@ test('machines that join are hardened too, and a Docker with an image is not rem
     );
     await waitFor(`doctor on ${machine.name}`, () => machine.must('photoncloud-ctl doctor'));
   });
+  assert.match(await plain.must('photoncloud-ctl doctor machine'), /PASS +socket_proxy .*\nWARN +userns_remap /);
 });
 
 test('a container on the host network goes to the node without userns-remap', async () => {

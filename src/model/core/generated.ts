@@ -250,6 +250,27 @@ export type FenceS = number;
  */
 export type HasImageVolumes = boolean;
 /**
+ * The writable bind mounts to which its container can't write, because Docker has `userns-remap`. Observed by the agent.
+ *
+ * @maxItems 16
+ *
+ * Items: A directory or a file that belongs to a user of the machine.
+ */
+export type UnwritableMounts = {
+  /**
+   * Its path, without symlinks.
+   */
+  path: string;
+  /**
+   * Its owner.
+   */
+  uid: number;
+  /**
+   * The `UID:GID` that lets the app write. Absent for a path of the system, whose owner must stay.
+   */
+  new_owner?: string;
+}[];
+/**
  * The volumes of `run.image_volumes` that have data. Observed by the agent.
  *
  * @maxItems 32
@@ -4586,6 +4607,7 @@ export interface InstanceReport {
   has_image_volumes?: HasImageVolumes;
   copies?: Copies;
   databases?: KnownDatabases;
+  unwritable_mounts?: UnwritableMounts;
   written_volumes?: WrittenVolumes;
   /**
    * Last exit code of its app, if it has ended.
@@ -6642,6 +6664,7 @@ export interface ServiceInstance {
   has_image_volumes?: HasImageVolumes;
   copies?: Copies;
   databases?: KnownDatabases;
+  unwritable_mounts?: UnwritableMounts;
   written_volumes?: WrittenVolumes;
   /**
    * Nothing of it listens at `port` or `mesh_port`, so it gets no calls, even if its service has a port by now.

@@ -5,6 +5,7 @@ import { failure } from '#model/core/failures.ts';
 import { shortageText, tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { releaseVolumeCommand, restoreCommand, restoreToTimeCommand } from '#model/core/commands.ts';
+import { shellWord } from '#model/core/shell-word.ts';
 
 export const volumeReasons = {
   // Data that keeps an instance on a node.
@@ -220,6 +221,19 @@ export const volumeReasons = {
   ),
   files_missing: failure('wait for the controller to send them; if the stack has not kept them, deploy it again'),
   mount_missing: failure('mount it on the node; the agent then starts the app'),
+  /** `uid`: its owner. `new_owner`: the `UID:GID` that it needs; absent for a path of the system. */
+  mount_unwritable: row(
+    { node: 'text', path: 'text', uid: 'number', new_owner: 'text?' },
+    ({ node, path, uid }) =>
+      `the app can't write to ${path} on ${node}: it belongs to the machine's user ${uid}, and Docker's userns-remap gives containers other ids`,
+    (_, { new_owner: newOwner, node, path, uid }) => {
+      const fix =
+        newOwner === undefined
+          ? 'mount a directory below /srv instead, because this one belongs to the system'
+          : `run on ${node}: sudo chown -R --from=${uid} ${newOwner} ${shellWord(path)}`;
+      return `if the app only reads it, mount it read-only; otherwise ${fix}`;
+    },
+  ),
   pool_lost: row(
     { pool: 'text' },
     ({ pool }) => `the pool ${pool} was unmounted while it ran`,

@@ -126,6 +126,7 @@ const owners: {
     fence_s: 'agent',
     has_image_volumes: 'agent',
     written_volumes: 'agent',
+    unwritable_mounts: 'agent',
     copies: 'agent',
     databases: 'agent',
     image_digest: 'agent',

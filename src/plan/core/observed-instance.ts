@@ -51,6 +51,7 @@ const observedFields = [
   'fence_s',
   'has_image_volumes',
   'written_volumes',
+  'unwritable_mounts',
   'copies',
   'databases',
 ] as const satisfies (keyof ObservedInstance)[];

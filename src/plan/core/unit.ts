@@ -152,6 +152,17 @@ interface UnitVolume {
   sentFor?: { stack: string; slot: string };
 }
 
+/** A directory or a file to which no container can write, because Docker has userns-remap. */
+export interface UnwritablePath {
+  /** As services name it. */
+  source: string;
+  /** Without symlinks. */
+  path: string;
+  owner: { uid: number; gid: number };
+  /** The ids that root in a container has on the machine. */
+  remap: { uid: number; gid: number };
+}
+
 /** A file or directory that the agent has written, and that a unit gets read-only. */
 export interface FileMount {
   source: string;

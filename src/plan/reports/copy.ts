@@ -32,6 +32,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
     health_note: _note,
     verify: _verify,
     fence_s: _fence,
+    unwritable_mounts: _unwritable,
     ...rest
   } = record;
   const containerPortField = observed.container_address !== undefined && port !== undefined && { container_port: port };

@@ -31,9 +31,38 @@ export function idRemapOf(info: { DockerRootDir?: string; SecurityOptions?: stri
   return uid >= remappedIds && gid >= remappedIds ? { uid, gid } : undefined;
 }
 
+const isInRange = (root: number, id: number): boolean => id >= root && id < root + remappedIds;
+
 /** Checks whether a user of the machine is one of the containers. */
-export const isRemappedUser = (remap: IdRemap, uid: number): boolean =>
-  uid >= remap.uid && uid < remap.uid + remappedIds;
+export const isRemappedUser = (remap: IdRemap, uid: number): boolean => isInRange(remap.uid, uid);
+
+/**
+ * Returns the ids that containers see as those of this owner of a file. An id that no container can have becomes that
+ * of root.
+ */
+export function remappedOwner(remap: IdRemap, owner: IdRemap): IdRemap {
+  const shift = (root: number, id: number): number => {
+    if (isInRange(root, id)) return id;
+    return id < remappedIds ? root + id : root;
+  };
+  return { uid: shift(remap.uid, owner.uid), gid: shift(remap.gid, owner.gid) };
+}
+
+/**
+ * Checks whether the permissions of a file let any user of the containers write. `acl`: what `getfacl --numeric`
+ * prints.
+ */
+export function letsContainersWrite(remap: IdRemap, { gid, mode, uid }: IdRemap & { mode: number }, acl = ''): boolean {
+  if (isRemappedUser(remap, uid) || (mode & 0o002) !== 0) return true;
+  // With an ACL, this bit is the mask of all its entries.
+  if ((mode & 0o020) === 0) return false;
+
+  const writers = acl.matchAll(/^(user|group):(\d+):.w/gm);
+  return (
+    isInRange(remap.gid, gid) ||
+    writers.some(([, kind, id]) => isInRange(kind === 'user' ? remap.uid : remap.gid, Number(id)))
+  );
+}
 
 /**
  * Returns a uid_map or gid_map in which the ids of containers, from `root` on, change places with the machine's first

@@ -169,3 +169,13 @@ export const diskFiles: Files = {
     }
   },
 };
+
+/** Checks whether a directory is empty; false if the agent can't read it. */
+export async function isEmpty(path: string): Promise<boolean> {
+  const directory = await opendir(path).catch(() => undefined);
+  try {
+    return (await directory?.read()) === null;
+  } finally {
+    await directory?.close();
+  }
+}

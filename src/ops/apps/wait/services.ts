@@ -27,6 +27,7 @@ import {
   type Progress,
   progressOf,
   type Target,
+  withUnwritableMounts,
 } from '#plan/apps/rollouts/progress.ts';
 import { scheduleProgress } from '#plan/jobs/progress.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
@@ -76,8 +77,9 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
           startFailure ??
           checkCrashLoop(mirror) ??
           failedVerify(clusterId, mirror, service, names));
-      if (failure) return failure;
-      return progress.state === 'failed' ? progress : checkRoutes(mirror, service, progress);
+      if (failure) return withUnwritableMounts(failure, instances);
+      const routed = progress.state === 'failed' ? progress : checkRoutes(mirror, service, progress);
+      return withUnwritableMounts(routed, instances);
     };
     return { name: service, about: service, service, evaluate };
   });

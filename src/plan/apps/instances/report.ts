@@ -383,6 +383,8 @@ export interface InstanceFacts {
   /** Whether its container has volumes of its image, and those with data. */
   hasImageVolumes?: boolean;
   writtenVolumes?: readonly string[] | undefined;
+  /** If they are unknown, the record keeps the previous ones. */
+  unwritableMounts?: InstanceReport['unwritable_mounts'];
   fenceS?: number | undefined;
   copies?: CopyIds | undefined;
   databases?: InstanceReport['databases'];
@@ -422,6 +424,8 @@ export function instanceAfter(
   if (facts.databases) next.databases = facts.databases;
   if (facts.hasImageVolumes) next.has_image_volumes = true;
   if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, maxSources);
+  if (facts.unwritableMounts) next.unwritable_mounts = facts.unwritableMounts;
+  if (facts.unwritableMounts?.length === 0) delete next.unwritable_mounts;
   if (facts.imageDigest !== undefined) next.image_digest = facts.imageDigest;
   return Object.assign(next, endFacts(verdict.state, facts.taskEnd));
 }

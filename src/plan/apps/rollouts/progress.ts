@@ -1,5 +1,5 @@
 // Decides whether a service has reached its desired state, for --wait. Pure.
-import { type Advice, adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
+import { type Advice, adviceFields, adviceIn, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -8,6 +8,7 @@ import { editCommand, outputPlace, releaseCommand, rollbackAdvice } from '#model
 import { replacementOf, type ServiceRequest } from './replaced-change.ts';
 import { failedUpdateOf } from './requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
+import { explainUnwritableMounts } from '#plan/volumes/unwritable-mounts.ts';
 
 /** A service to wait for. */
 export interface Target {
@@ -211,6 +212,30 @@ export function aboutRollback(stack: string | undefined, status: ServiceStatus |
   return stack === undefined || status?.rollout?.from_revision === undefined || failedUpdateOf(status)
     ? {}
     : { replace: rollbackAdvice(stack) };
+}
+
+/**
+ * Adds to a progress the mounts to which the app can't write. They fail no wait: the app may only read them. If it is
+ * not ready, they are a likely cause.
+ */
+export function withUnwritableMounts(progress: Progress, instances: readonly ServiceInstance[]): Progress {
+  const byMessage = new Map(instances.flatMap(explainUnwritableMounts).map((mount) => [mount.message, mount]));
+  const mounts = [...byMessage.values()].map(({ details, message, reason }) => ({
+    message,
+    fix: adviceOn(reason, {}, details).text,
+  }));
+  const [first] = mounts;
+  if (!first) return progress;
+
+  if (progress.state === 'done') {
+    const warnings = mounts.map(({ fix, message }) => `; warning: ${message}; ${fix}`);
+    return { ...progress, text: progress.text + warnings.join('') };
+  }
+
+  // A deployment's status keeps only the beginning of long advice, and a command must not lose its end.
+  const advice = adviceIn(progress);
+  const joined = advice && advise`${first.fix}; if the app fails for another reason, ${advice}`;
+  return { ...progress, text: `${progress.text}; ${first.message}`, ...adviceFields(joined) };
 }
 
 /** Returns the failure of a wait whose change no longer holds. */

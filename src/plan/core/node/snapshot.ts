@@ -15,7 +15,7 @@ import type {
 import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
 import type { Reason } from '#model/explain/reasons.ts';
 import type { SecretId, SecretVersionId } from '#model/secrets/secrets.ts';
-import type { SecondWriter, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
+import type { SecondWriter, Unit, UnitNetwork, UnitSpec, UnwritablePath } from '#plan/core/unit.ts';
 import type { Backoff } from '#plan/core/backoff.ts';
 import type { UnusedImage } from './images-view.ts';
 import type { KeepalivedConfig, KeepalivedView } from './keepalived-view.ts';
@@ -485,6 +485,8 @@ export interface NodeSnapshot {
   lostBackups?: readonly string[];
   lostPools?: readonly LostPool[];
   unionDatabases?: readonly UnionDatabase[];
+  /** Undefined until they were checked. */
+  unwritablePaths?: readonly UnwritablePath[] | undefined;
   secondWriters?: readonly SecondWriter[] | undefined;
   memory: ReadonlyMap<string, InstanceMemory>;
   /** Tasks of jobs (`service/instance`) whose unit was seen. */

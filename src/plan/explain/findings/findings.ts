@@ -14,7 +14,7 @@ import { dnsCertificateFindings } from './dns-certificates.ts';
 import { earliest, type IndexedFacts, withoutUnknown } from './facts.ts';
 import { type ClusterFinding, findingOf, recordOfSubject } from './finding.ts';
 import { ingressFindings } from './ingress.ts';
-import { instanceFindings } from './instances.ts';
+import { instanceFindings, mountFindings } from './instances.ts';
 import { jobFindings } from './jobs.ts';
 import { moveFindings } from './moves.ts';
 import { nodeFindings } from './nodes.ts';
@@ -31,6 +31,7 @@ const finders: readonly ((facts: IndexedFacts) => ClusterFinding[])[] = [
   nodeFindings,
   serviceFindings,
   instanceFindings,
+  mountFindings,
   databaseFindings,
   jobFindings,
   moveFindings,

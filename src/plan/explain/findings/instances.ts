@@ -11,6 +11,7 @@ import { aboutRollback } from '#plan/apps/rollouts/progress.ts';
 import { crashBackoff } from '#plan/core/backoff.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
+import { explainUnwritableMounts } from '#plan/volumes/unwritable-mounts.ts';
 import { capabilityRemedy } from './capabilities.ts';
 import { eventTimeMs, type IndexedFacts, lastEvent } from './facts.ts';
 import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding.ts';
@@ -47,6 +48,14 @@ export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
       output: cause.output ?? facts.outputs?.get(instance),
     });
     return isStuck(facts, record, cause) ? finding : quiet(finding);
+  });
+}
+
+/** Returns a finding for each bind mount to which an app can't write. Such an app may still be ready. */
+export function mountFindings({ tables }: IndexedFacts): ClusterFinding[] {
+  return entriesOf(tables.instances).flatMap(({ record }) => {
+    const { node_id: node, service } = record;
+    return explainUnwritableMounts(record).map((cause) => findingOf(serviceSubject(service), cause, { service, node }));
   });
 }
 

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Run } from '#model/core/generated.ts';
+import { unwritableMountsOf } from './unwritable-mounts.ts';
+
+function reportFor(path: string, run: Run = {}, isReadOnly = false) {
+  const volumes = [{ source: path, target: '/data', read_only: isReadOnly }];
+  const found = { source: path, path, owner: { uid: 1000, gid: 100 }, remap: { uid: 200_000, gid: 300_000 } };
+  return unwritableMountsOf({ run: { image: 'app', volumes, ...run } }, [found]);
+}
+
+test("the new owner is the present one as containers see it, or the service's user", () => {
+  assert.deepEqual(reportFor('/srv/media'), [{ path: '/srv/media', uid: 1000, new_owner: '201000:300100' }]);
+  assert.equal(reportFor('/srv/media', { user: '33:33' })?.[0]?.new_owner, '200033:300100');
+  assert.equal(reportFor('/root/shop/config', { user: 'www' })?.[0]?.new_owner, '201000:300100');
+});
+
+test('a path of the system gets no new owner', () => {
+  for (const path of ['/etc', '/home/anna', '/var/lib', '/var/log', '/usr/local/bin'])
+    assert.deepEqual(reportFor(path), [{ path, uid: 1000 }]);
+});
+
+test('a read-only mount, a process, a socket and the time zone are not reported', () => {
+  assert.deepEqual(reportFor('/srv/media', {}, true), []);
+  assert.deepEqual(reportFor('/srv/media', { driver: 'process' }), []);
+  assert.deepEqual(reportFor('/var/run/docker.sock'), []);
+  assert.deepEqual(reportFor('/etc/localtime'), []);
+});

@@ -1,0 +1,53 @@
+// Bind mounts to which an app can't write, because Docker has userns-remap and they belong to a user of the machine.
+// Guarantees: pure. Suggests no other owner for a path of the system.
+import { desiredOf } from '#model/apps/defaults.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Assignment, ServiceInstance, UnwritableMounts } from '#model/core/generated.ts';
+import { isWithin } from '#model/core/path.ts';
+import { type Explained, explain } from '#model/explain/reasons.ts';
+import { isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
+import type { UnwritablePath } from '#plan/core/unit.ts';
+import { escapeInvisible, givesFullControl } from '#plan/grants/describe-access.ts';
+import { harmlessFiles } from '#plan/grants/host-access.ts';
+import { remappedOwner } from './id-remap.ts';
+
+type App = Pick<Assignment, 'run' | 'slot'>;
+
+const maxMounts = 16;
+
+/** Returns the paths of the machine that a container mounts for writing, without sockets, `/proc` and the like. */
+export function writableBindMounts({ run, slot }: App): string[] {
+  if (!run || !abilitiesOf(run).isContainer) return [];
+  const sources = (runOfSlot(run, slot).volumes ?? []).flatMap((volume) => (volume.read_only ? [] : volume.source));
+  return sources.filter(
+    (source) => source.startsWith('/') && !isMachineFile(source) && !harmlessFiles.includes(source),
+  );
+}
+
+/** Returns what the agent reports for an instance; undefined while the paths of its node are unknown. */
+export function unwritableMountsOf(
+  app: App,
+  paths: readonly UnwritablePath[] | undefined,
+): UnwritableMounts | undefined {
+  const own = paths?.filter(({ source }) => writableBindMounts(app).includes(source));
+  const appUid = Number.parseInt(app.run?.user ?? '', 10);
+
+  return own?.slice(0, maxMounts).map(({ owner, path, remap }) => {
+    if (isOfSystem(path)) return { path, uid: owner.uid };
+    // An app that starts as root can write whatever the owner is, or becomes that owner.
+    const { gid, uid } = remappedOwner(remap, { uid: appUid || owner.uid, gid: owner.gid });
+    return { path, uid: owner.uid, new_owner: `${uid}:${gid}` };
+  });
+}
+
+function isOfSystem(path: string): boolean {
+  return givesFullControl(path) || path === '/var/log' || isWithin(path, '/var/log/journal');
+}
+
+/** Explains the mounts to which an instance can't write, once it has started and until it ends. */
+export function explainUnwritableMounts(instance: ServiceInstance): Explained[] {
+  const { node_id: node, started, state, unwritable_mounts: mounts = [] } = instance;
+  const hasEnded = desiredOf(instance) !== 'running' || state === 'completed' || state === 'gone';
+  if (!started || hasEnded) return [];
+  return mounts.map((mount) => explain('mount_unwritable', { ...mount, path: escapeInvisible(mount.path), node }));
+}

@@ -28,3 +28,19 @@ test('a bind mount is reported once no instance has it, and only while it is a d
   writeFileSync(`${empty}/photo`, 'data');
   assert.deepEqual(await find([]), [empty], 'a path that was used again gets a look at once');
 });
+
+test('a bind mount is reported as soon as its disk is mounted', async () => {
+  using scratch = mkdtempDisposableSync(`${tmpdir()}/photoncloud-paths-`);
+  const path = `${scratch.path}/disk/photos`;
+  let mounts = '/dev/sda / ext4 rw 0 0\n';
+  const readMounts = async (): Promise<string> => mounts;
+  const find = previousBindMountFinder(scratch.path, { monotonic: () => 0 }, readMounts);
+  await find([path]);
+  assert.deepEqual(await find([]), []);
+
+  mkdirSync(`${path}/2026`, { recursive: true });
+  mounts += '/dev/sdc /mnt/other ext4 rw 0 0\n';
+  assert.deepEqual(await find([]), []);
+  mounts += `/dev/sdb ${scratch.path}/disk ext4 rw 0 0\n`;
+  assert.deepEqual(await find([]), [path]);
+});

@@ -1,11 +1,14 @@
 // Remembers the paths of the machine that instances have mounted for writing. No engine lists them, and a restored
 // cluster may not know that data has moved there.
-// Guarantees: looks into a path when its last instance has left, and then once an hour.
+// Guarantees: looks into a path when its last instance has left, when its disk is mounted, and once an hour.
 import { pathsOf } from '#agent/config/config.ts';
 import { parseJson } from '#model/core/json.ts';
+import { isWithin } from '#model/core/path.ts';
+import { mountPointsIn } from '#plan/grants/new-directories.ts';
 import type { Clock } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
+import { readMounts } from '#platform/system/fstab.ts';
 
 /** The limit of the schema. */
 const maxPaths = 256;
@@ -19,8 +22,12 @@ const lookEveryMs = 3_600_000;
 export function previousBindMountFinder(
   dataDir: string,
   clock: Pick<Clock, 'monotonic'>,
+  readTable = readMounts,
 ): (current: readonly string[]) => Promise<string[]> {
-  const looks = new Map<string, { atMs: number; hasFiles: boolean }>();
+  const looks = new Map<string, { atMs: number; hasFiles: boolean; mounts: number }>();
+  const countMountsAbove = async (path: string): Promise<number> =>
+    mountPointsIn(await readTable().catch(() => '')).filter((point) => isWithin(path, point)).length;
+
   return async (current) => {
     const noted = await notePaths(pathsOf(dataDir).usedPaths, current).catch(() => []);
     const previous = noted.filter((path) => !current.includes(path));
@@ -28,9 +35,13 @@ export function previousBindMountFinder(
 
     for (const path of previous) {
       const last = looks.get(path);
-      if (last && clock.monotonic() - last.atMs < lookEveryMs) continue;
+      const isRecent = last !== undefined && clock.monotonic() - last.atMs < lookEveryMs;
+      if (isRecent && (last.hasFiles || (await countMountsAbove(path)) <= last.mounts)) continue;
+
       const found = await hasFiles(path).catch(() => last?.hasFiles === true);
-      looks.set(path, { atMs: clock.monotonic(), hasFiles: found });
+      // After the look, which may have started an automount.
+      const mounts = await countMountsAbove(path);
+      looks.set(path, { atMs: clock.monotonic(), hasFiles: found, mounts });
     }
     return previous.filter((path) => looks.get(path)?.hasFiles).sort();
   };

@@ -149,11 +149,15 @@ export async function refuseRootOnlyVolume(volume: string, { directory, pool }: 
   );
 }
 
-/** Checks whether a user who is already in a directory with entries finds it empty or missing. */
+/** Checks whether a user in a directory cannot list its entries, although its mode allows that. */
 async function isHiddenFromUsers(directory: string): Promise<boolean> {
+  const { mode } = await stat(directory);
+  if ((mode & 0o005) !== 0o005) return false;
+
   const asNobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups'];
   const { error, out, status } = await runTool('env', ['-C', directory, ...asNobody, 'ls']);
-  return status === 0 ? out === '' : /^ls: .*No such file/.test(error);
+  // Depending on its disks and its cache, mergerfs responds with an empty list, ENOENT or EACCES.
+  return status === 0 ? out === '' : error.startsWith('ls:');
 }
 
 function inDirectory<T>(path: string, creates: boolean, use: (held: string) => Promise<T>): Promise<T> {

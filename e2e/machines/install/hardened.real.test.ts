@@ -240,11 +240,11 @@ test("the deployment, problems and why name the user's directories that an app c
   const volumes = ['/srv/my media:/media', '/srv/films:/films:ro', '/srv/open:/open', '/srv/empty:/empty'];
   const services = {
     app: { image: busyboxImage, user: '1000:1000', volumes },
-    admin: { image: busyboxImage, volumes: ['./config:/config'] },
+    admin: { image: busyboxImage, volumes: ['./config:/config', '/cache'] },
   };
   await first.write('/srv/player/compose.yaml', JSON.stringify({ services }));
   const deployed = await ctl(`stack deploy player -f /srv/player/compose.yaml --allow-host-access ${wait}`);
-  assert.match(deployed, /the anonymous volumes of player_app/);
+  assert.match(deployed, /the anonymous volumes of player_admin/);
   await inside(first, 'player-app', 'touch /open/new /empty/new; ! touch /media/new');
 
   const fixes = [
@@ -255,7 +255,6 @@ test("the deployment, problems and why name the user's directories that an app c
   const problems = async (): Promise<string> => (await first.run('photoncloud-ctl problems')).stdout;
   const why = async (service: string): Promise<string> => (await first.run(`photoncloud-ctl why ${service}`)).stdout;
   const answers = [deployed, await problems(), (await why('player-app')) + (await why('player-admin'))];
-  console.log(answers.join('\n'));
   for (const answer of answers) assert.deepEqual(fixesIn(answer), fixes, answer);
 
   for (const fix of fixes) await first.must(fix.replace('sudo ', ''));
@@ -269,7 +268,6 @@ test("a deployment whose app exits because it can't write fails with the fix", a
   await first.write('/srv/crash/compose.yaml', JSON.stringify({ services: { app } }));
   const deploy = ['stack', 'deploy', 'crash', '-f', '/srv/crash/compose.yaml', '--allow-host-access', wait];
   const { code, stderr, stdout } = await cluster.admin.ctl(deploy);
-  console.log(stdout + stderr);
   await ctl('stack delete crash --yes');
   assert.equal(code, 1);
   assert.match(stdout + stderr, /sudo chown -R --from=0 200000:200000 \/srv\/films/);

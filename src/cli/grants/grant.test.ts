@@ -332,7 +332,7 @@ test('a stack asks once for all its services, before it writes one', async () =>
   await expect(
     deploy('--dry-run'),
     0,
-    /service\/shop-web asks for access to the machine:\n.* shop_web\.at\.\*.*\n {2}- a privileged container/,
+    /service\/shop-web asks for access to the machine:\n.* anonymous volumes of shop_web.*\n {2}- a privileged container/,
   );
   await refused(context, deploy, /a privileged container: full control of the machine/);
   const text = await expect(deploy(allow), 0, /deployment\/shop\/1 created/);

@@ -1,6 +1,6 @@
 // Which containers of other programs keep an app from starting, and which of their files the agent reports.
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import type Docker from 'dockerode';
 import { ForeignDataFinder } from './foreign-data.ts';
@@ -67,6 +67,24 @@ test("the files of a container are those that exist within the node's policy; if
   writeFileSync(`${path}/stat`, '#!/bin/sh\nkill $$\n', { mode: 0o755 });
   process.env['PATH'] = path;
   assert.deepEqual(await filesWithin([`read:${path}`]), [`${path}/compose.yaml`, `${path}/gone.yaml`, path]);
+});
+
+test('a path that cannot be opened may have data, and is marked as unreadable', async (t) => {
+  const path = mkdtempSync('/tmp/photoncloud-paths-');
+  t.after(() => rmSync(path, { recursive: true }));
+  symlinkSync('loop', `${path}/loop`);
+  const docker = { listVolumes: async () => ({ Volumes: [] }), listContainers: async () => [] } as unknown as Docker;
+
+  const sources = [path, `${path}/missing`, `${path}/loop`];
+  const found = await new ForeignDataFinder(docker, { clusterId: 'demo' }).find({
+    directory: '/',
+    projects: [],
+    sources,
+  });
+  assert.deepEqual(found, [
+    { source: path, is_empty: false, writers: [], uses: [] },
+    { source: `${path}/loop`, is_empty: false, is_unreadable: true, writers: [], uses: [] },
+  ]);
 });
 
 test("a container's share is reported with its device, and without its options", async () => {

@@ -69,9 +69,11 @@ export class ForeignDataFinder {
     const writersOf = await findWriters(places, mounts);
     const found: ForeignData[] = [];
     for (const { path, source, volume } of places) {
-      const isEmpty = volume ? isPlain(volume) && (await isEmptyDirectory(path)) : await this.#isEmptyPath(path);
+      const content = volume
+        ? { is_empty: isPlain(volume) && (await isEmptyDirectory(path)) }
+        : await this.#contentOfPath(path);
       const uses = used.filter((mount) => mount.source === source).map(({ use }) => use);
-      if (isEmpty !== undefined) found.push({ source, is_empty: isEmpty, writers: writersOf({ source, path }), uses });
+      if (content) found.push({ source, ...content, writers: writersOf({ source, path }), uses });
     }
     return found;
   }
@@ -180,12 +182,14 @@ export class ForeignDataFinder {
    * Checks whether a file or directory is empty; undefined if it is missing, refused by the policy, a socket or a
    * device. What can't be opened, as on a disk that is not mounted, may have data.
    */
-  #isEmptyPath(path: string): Promise<boolean | undefined> {
+  #contentOfPath(path: string): Promise<Pick<ForeignData, 'is_empty' | 'is_unreadable'> | undefined> {
     return withHostPath({ kind: 'read', path, field: 'volumes' }, this.#ceiling, async ({ held, stats }) => {
-      if (stats.isDirectory()) return isEmptyDirectory(held);
-      return stats.isFile() ? stats.size === 0 : undefined;
+      if (stats.isDirectory()) return { is_empty: await isEmptyDirectory(held) };
+      return stats.isFile() ? { is_empty: stats.size === 0 } : undefined;
     }).catch(({ cause, code }: PhotonError) =>
-      code === 'policy_refused' || (cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT' ? undefined : false,
+      code === 'policy_refused' || (cause as NodeJS.ErrnoException | undefined)?.code === 'ENOENT'
+        ? undefined
+        : { is_empty: false, is_unreadable: true },
     );
   }
 

@@ -25,14 +25,18 @@ test('backup target add says if no node could test a directory, and names the co
 });
 
 test('a directory that no node has is refused, and one that some nodes lack is saved with a warning', async () => {
-  const foreign = [{ source: '/mnt/backup', is_empty: true, writers: [], uses: [] }];
+  const foreign = [
+    { source: '/mnt/backup', is_empty: true, writers: [], uses: [] },
+    { source: '/mnt/unmounted/x', is_empty: false, is_unreadable: true, writers: [], uses: [] },
+  ];
   const context = { ...testContext(), openAgents: new MemoryAgents({ n1: { foreign }, n2: {}, n4: {} }).openAgents };
   await putVolumes(context);
   await putAs(context, keyOf('demo', 'node', 'n4'), { node_id: 'n4', ip: '10.0.0.4', drivers: ['process'] });
   const add = (...args: string[]) => ctl(context, 'backup', 'target', 'add', 'near', ...args);
   const savedLocation = async () => (await readRecord(context, 'backup-target', ['near']))?.storage.location;
 
-  await assert.rejects(add('/mnt/bakup/x'), { code: 'invalid_argument', message: /find .mnt.bakup.x on n1, n2$/ });
+  await assert.rejects(add('/mnt/bakup/x'), { code: 'invalid_argument', message: /bakup.x on n1, n2;.*ask node.n3/ });
+  await assert.rejects(add('/mnt/unmounted/x'), { code: 'invalid_argument', message: /unmounted.x on n1, n2;/ });
   assert.equal(await savedLocation(), undefined);
 
   assert.equal(await add('/mnt/backup/'), 0);

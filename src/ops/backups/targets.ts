@@ -194,7 +194,7 @@ async function findDirectory(context: AgentsContext, path: string): Promise<Dire
   for (const id of nodes) {
     const found = answers.get(id);
     if (!found) search.unknown.push(`could not ask node/${id}: ${errors.get(id)?.message}`);
-    else if (found.some(({ source }) => source === path)) search.having.push(id);
+    else if (found.some((data) => data.source === path && !data.is_unreadable)) search.having.push(id);
     else search.lacking.push(id);
   }
   return search;
@@ -222,7 +222,9 @@ async function testNewDirectory(
   const search = await findDirectory(context, path);
   if (search.having.length > 0) return foundDirectory(name, path, search);
   if (search.lacking.length === 0) return undefined;
-  throw new PhotonError('invalid_argument', `nothing was saved: ${missingOn(path, search)}`, {
+
+  const causes = [missingOn(path, search), ...search.unknown];
+  throw new PhotonError('invalid_argument', `nothing was saved: ${causes.join('; ')}`, {
     where: `backup-target/${name}`,
     next: `${directoryAdvice}. To save it anyway, use --skip-test`,
   });

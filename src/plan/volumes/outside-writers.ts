@@ -42,6 +42,8 @@ export interface ComposeContainer extends Pick<OldContainer, 'id' | 'is_running'
 export interface ForeignData {
   source: string;
   is_empty: boolean;
+  /** The path could not be opened, as on a disk that is not mounted. So it may not even exist. */
+  is_unreadable?: boolean;
   /** The running containers of other programs that may write to it. */
   writers: string[];
   /** The containers of the selected projects that mount it, running or not. */

@@ -227,10 +227,11 @@ export const volumeReasons = {
     ({ node, path, uid }) =>
       `the app can't write to ${path} on ${node}: it belongs to the machine's user ${uid}, and Docker's userns-remap gives containers other ids`,
     (_, { new_owner: newOwner, node, path, uid }) => {
+      const loss = uid === 0 ? '' : `, after which the user ${uid} needs sudo for it`;
       const fix =
         newOwner === undefined
-          ? 'mount a directory below /srv instead, because this one belongs to the system'
-          : `run on ${node}: sudo chown -R --from=${uid} ${newOwner} ${shellWord(path)}`;
+          ? 'mount a new directory below /srv instead, because the system or other apps may depend on the owner of this one'
+          : `give it to the app${loss}. Run on ${node}: sudo chown -R --from=${uid} ${newOwner} ${shellWord(path)}`;
       return `if the app only reads it, mount it read-only; otherwise ${fix}`;
     },
   ),

@@ -161,6 +161,8 @@ export interface UnwritablePath {
   owner: { uid: number; gid: number };
   /** The ids that root in a container has on the machine. */
   remap: { uid: number; gid: number };
+  /** A `chown` could reach other files: it has the volumes of all apps, or an app could redirect it by a symlink. */
+  keepsOwner: boolean;
 }
 
 /** A file or directory that the agent has written, and that a unit gets read-only. */

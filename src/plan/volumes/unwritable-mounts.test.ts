@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import type { Run } from '#model/core/generated.ts';
 import { unwritableMountsOf } from './unwritable-mounts.ts';
 
-function reportFor(path: string, run: Run = {}, isReadOnly = false) {
+function reportFor(path: string, run: Run = {}, isReadOnly = false, keepsOwner = false) {
   const volumes = [{ source: path, target: '/data', read_only: isReadOnly }];
   const found = { source: path, path, owner: { uid: 1000, gid: 100 }, remap: { uid: 200_000, gid: 300_000 } };
-  return unwritableMountsOf({ run: { image: 'app', volumes, ...run } }, [found]);
+  return unwritableMountsOf({ run: { image: 'app', volumes, ...run } }, [{ ...found, keepsOwner }]);
 }
 
 test("the new owner is the present one as containers see it, or the service's user", () => {
@@ -15,9 +15,13 @@ test("the new owner is the present one as containers see it, or the service's us
   assert.equal(reportFor('/root/shop/config', { user: 'www' })?.[0]?.new_owner, '201000:300100');
 });
 
-test('a path of the system gets no new owner', () => {
-  for (const path of ['/etc', '/home/anna', '/var/lib', '/var/log', '/usr/local/bin'])
+test('a path of the system or of other apps gets no new owner', () => {
+  const ofServices = ['/var/lib', '/var/lib/mysql', '/var/log', '/var/log/nginx', '/var/backups'];
+  for (const path of ['/etc', '/home/anna', '/usr/local/bin', '/mnt', '/srv', ...ofServices])
     assert.deepEqual(reportFor(path), [{ path, uid: 1000 }]);
+  assert.deepEqual(reportFor('/mnt/big', {}, false, true), [{ path: '/mnt/big', uid: 1000 }]);
+
+  for (const path of ['/mnt/big', '/var/www/shop', '/various']) assert.ok(reportFor(path)?.[0]?.new_owner, path);
 });
 
 test('a read-only mount, a process, a socket and the time zone are not reported', () => {

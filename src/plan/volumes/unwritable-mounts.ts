@@ -3,7 +3,6 @@
 import { desiredOf } from '#model/apps/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, ServiceInstance, UnwritableMounts } from '#model/core/generated.ts';
-import { isWithin } from '#model/core/path.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import type { UnwritablePath } from '#plan/core/unit.ts';
@@ -14,6 +13,9 @@ import { remappedOwner } from './id-remap.ts';
 type App = Pick<Assignment, 'run' | 'slot'>;
 
 const maxMounts = 16;
+
+/** The parents of all disks and projects, the disks of pools, and the files of the machine's own services. */
+const systemPaths = /^\/(media|mnt|srv)$|^\/(mnt\/photoncloud-disks|nix|snap|var(?!\/www(\/|$)))(\/|$)/;
 
 /** Returns the paths of the machine that a container mounts for writing, without sockets, `/proc` and the like. */
 export function writableBindMounts({ run, slot }: App): string[] {
@@ -32,8 +34,8 @@ export function unwritableMountsOf(
   const own = paths?.filter(({ source }) => writableBindMounts(app).includes(source));
   const appUid = Number.parseInt(app.run?.user ?? '', 10);
 
-  return own?.slice(0, maxMounts).map(({ owner, path, remap }) => {
-    if (isOfSystem(path)) return { path, uid: owner.uid };
+  return own?.slice(0, maxMounts).map(({ keepsOwner, owner, path, remap }) => {
+    if (keepsOwner || isOfSystem(path)) return { path, uid: owner.uid };
     // An app that starts as root can write whatever the owner is, or becomes that owner.
     const { gid, uid } = remappedOwner(remap, { uid: appUid || owner.uid, gid: owner.gid });
     return { path, uid: owner.uid, new_owner: `${uid}:${gid}` };
@@ -41,7 +43,7 @@ export function unwritableMountsOf(
 }
 
 function isOfSystem(path: string): boolean {
-  return givesFullControl(path) || path === '/var/log' || isWithin(path, '/var/log/journal');
+  return givesFullControl(path) || systemPaths.test(path);
 }
 
 /** Explains the mounts to which an instance can't write, once it has started and until it ends. */

@@ -131,8 +131,7 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     lowDisks: (bindMounts) => findLowDisks(config, [...storageOf(drivers), ...bindMounts]),
     previousBindMounts: previousBindMountFinder(config.data_dir, clock),
     unwritablePaths: (bindMounts) =>
-      findUnwritablePaths(bindMounts, handlerParts.readIdRemap, config.policy.host_access, [
-        config.data_dir,
+      findUnwritablePaths(bindMounts, handlerParts.readIdRemap, config.policy.host_access, config.data_dir, [
         ...Object.values(config.pools ?? {}),
         ...storageOf(drivers),
       ]),

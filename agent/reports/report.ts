@@ -356,7 +356,7 @@ export class Reporter {
       routed: routedAddressOf(view.snapshot, work),
       member: servedSubset(view.snapshot.mesh.served, assignment),
       writtenVolumes: view.written?.get(name),
-      unwritableMounts: unwritableMountsOf(assignment, view.snapshot.unwritablePaths),
+      unwritableMounts: unwritableMountsOf(assignment, view.snapshot.assignments, view.snapshot.unwritablePaths),
       ...(memory.taskEnd && { taskEnd: memory.taskEnd }),
       ...(unit.known && unit.value && image?.includes('@sha256:') && { imageDigest: image }),
     };

@@ -52,7 +52,8 @@ export async function noteTarget(dataDir: string, { storage, target }: BackupRep
   if ((await diskFiles.read(file)) !== storage.location) await diskFiles.write(file, storage.location, 0o600);
 }
 
-async function notedTargets(dataDir: string): Promise<{ path: string; target: string }[]> {
+/** Returns the directory targets that this node has written to. */
+export async function notedTargets(dataDir: string): Promise<{ path: string; target: string }[]> {
   const directory = pathsOf(dataDir).backupTargets;
   const names = (await diskFiles.list(directory)).sort();
   return Promise.all(

@@ -5,6 +5,7 @@ import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { basename } from 'node:path';
 import { test } from 'node:test';
 import { ownDirectory } from '#testing/owned.ts';
+import { noteTarget } from './low-disks.ts';
 import { findUnwritablePaths } from './unwritable-paths.ts';
 
 test('a path is unwritable only if its owner, its mode and its ACL let no user of the containers write', async (t) => {
@@ -19,31 +20,39 @@ test('a path is unwritable only if its owner, its mode and its ACL let no user o
   execFileSync('sh', ['-ec', script], { cwd: dir });
   const sources = [...readdirSync(dir).sort(), 'missing'].map((name) => `${dir}/${name}`);
 
-  const found = await findUnwritablePaths(sources, async () => ({ uid: 200_000, gid: 300_000 }), undefined, []);
+  const found = await findUnwritablePaths(
+    sources,
+    async () => ({ uid: 200_000, gid: 300_000 }),
+    undefined,
+    `${own}/agent`,
+    [],
+  );
   assert.deepEqual(
     found?.map(({ path }) => basename(path)),
     ['acl-read', 'file', 'group', 'root', 'user'],
   );
-  assert.deepEqual(await findUnwritablePaths(sources, async () => undefined, undefined, []), []);
+  assert.deepEqual(await findUnwritablePaths(sources, async () => undefined, undefined, `${own}/agent`, []), []);
   assert.equal(
-    await findUnwritablePaths(sources, () => Promise.reject(new Error('no Docker')), undefined, []),
+    await findUnwritablePaths(sources, () => Promise.reject(new Error('no Docker')), undefined, `${own}/agent`, []),
     undefined,
   );
 });
 
-test('a path keeps its owner if it has volumes, or if an app could replace a directory above it', async (t) => {
+test('a path keeps its owner if it has volumes or backups, or if an app could replace a directory above it', async (t) => {
   const dir = await ownDirectory('run', 'unwritable');
   t.after(() => rmSync(dir, { recursive: true }));
-  const names = ['plain/a/etc', 'given/a/etc', 'acl/a/etc', 'pool', 'pool/media'];
+  const names = ['plain/a/etc', 'given/a/etc', 'acl/a/etc', 'pool', 'pool/media', 'data', 'data/backups'];
   const script = `umask 022; for name; do mkdir -p $name; touch $name/old; done
-    chown 200000 given; setfacl -m u:201000:rwx acl`;
+    chown 200000 given; setfacl -m u:201000:rwx acl; ln -s data/backups link`;
   execFileSync('sh', ['-ec', script, 'sh', ...names], { cwd: dir });
+  const dataDir = `${dir}/agent`;
+  await noteTarget(dataDir, { target: 'near', storage: { type: 'directory', location: `${dir}/link` }, path: 'db/0' });
 
   const sources = names.map((name) => `${dir}/${name}`);
   const remap = { uid: 200_000, gid: 300_000 };
-  const found = await findUnwritablePaths(sources, async () => remap, undefined, [`${dir}/pool/`]);
+  const found = await findUnwritablePaths(sources, async () => remap, undefined, dataDir, [`${dir}/pool/`]);
   assert.deepEqual(
     found?.map(({ keepsOwner }) => keepsOwner),
-    [false, true, true, true, false],
+    [false, true, true, true, false, true, true],
   );
 });

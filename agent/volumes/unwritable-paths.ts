@@ -1,7 +1,7 @@
 // Finds the paths of the machine to which no container can write, because Docker has userns-remap.
 // Guarantees: changes nothing, and follows no symlink that an app could have created.
 import type { Stats } from 'node:fs';
-import { lstat } from 'node:fs/promises';
+import { lstat, realpath } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { ReadIdRemap } from '#agent/core/engines.ts';
 import { type Ceiling, type OpenPath, withHostPath } from '#agent/grants/host-paths.ts';
@@ -10,18 +10,20 @@ import type { UnwritablePath } from '#plan/core/unit.ts';
 import { type IdRemap, isRemappedUser, letsContainersWrite } from '#plan/volumes/id-remap.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { isEmpty } from '#platform/system/files.ts';
+import { notedTargets } from './low-disks.ts';
 
 const sticky = 0o1000;
 const groupMayWrite = 0o020;
 
 /**
  * Returns those of `sources` that are unwritable; undefined if the engine does not respond. Never rejects. `storage`:
- * the directories with the data of the agent and of all apps.
+ * the directories with the data of all apps, besides the agent's `dataDir`.
  */
 export async function findUnwritablePaths(
   sources: readonly string[],
   readIdRemap: ReadIdRemap,
   ceiling: Ceiling,
+  dataDir: string,
   storage: readonly string[],
 ): Promise<UnwritablePath[] | undefined> {
   if (sources.length === 0) return [];
@@ -33,6 +35,10 @@ export async function findUnwritablePaths(
   const { remap } = engine;
   if (!remap) return [];
 
+  const targets = await backupDirectories(dataDir).catch(() => undefined);
+  if (!targets) return undefined;
+  const protectedDirectories = [dataDir, ...storage, ...targets].map(normalizePath);
+
   const paths: UnwritablePath[] = [];
   for (const source of sources) {
     // If a path can't be opened, the start of its container says why.
@@ -40,12 +46,19 @@ export async function findUnwritablePaths(
       if (!(await isUnwritable(found, remap))) return;
 
       const { real: path, stats } = found;
-      const hasStorage = storage.some((directory) => isWithin(normalizePath(directory), path));
+      const hasStorage = protectedDirectories.some((directory) => isWithin(directory, path));
       const keepsOwner = hasStorage || (await isReplaceable(path, remap));
       paths.push({ source, path, owner: { uid: stats.uid, gid: stats.gid }, remap, keepsOwner });
     }).catch(() => undefined);
   }
   return paths;
+}
+
+/** Returns the directory targets that this node has written to, without symlinks. */
+async function backupDirectories(dataDir: string): Promise<string[]> {
+  const directories: string[] = [];
+  for (const { path } of await notedTargets(dataDir)) directories.push(await realpath(path).catch(() => path));
+  return directories;
 }
 
 async function isUnwritable({ held, stats }: OpenPath, remap: IdRemap): Promise<boolean> {

@@ -161,7 +161,7 @@ export interface UnwritablePath {
   owner: { uid: number; gid: number };
   /** The ids that root in a container has on the machine. */
   remap: { uid: number; gid: number };
-  /** A `chown` could reach other files: it has the volumes of all apps, or an app could redirect it by a symlink. */
+  /** A `chown` could reach other files: it has volumes or backups, or an app could redirect it by a symlink. */
   keepsOwner: boolean;
 }
 

@@ -6,7 +6,7 @@ import { unwritableMountsOf } from './unwritable-mounts.ts';
 function reportFor(path: string, run: Run = {}, isReadOnly = false, keepsOwner = false) {
   const volumes = [{ source: path, target: '/data', read_only: isReadOnly }];
   const found = { source: path, path, owner: { uid: 1000, gid: 100 }, remap: { uid: 200_000, gid: 300_000 } };
-  return unwritableMountsOf({ run: { image: 'app', volumes, ...run } }, [{ ...found, keepsOwner }]);
+  return unwritableMountsOf({ service: 'web', run: { image: 'app', volumes, ...run } }, [], [{ ...found, keepsOwner }]);
 }
 
 test("the new owner is the present one as containers see it, or the service's user", () => {
@@ -29,4 +29,20 @@ test('a read-only mount, a process, a socket and the time zone are not reported'
   assert.deepEqual(reportFor('/srv/media', { driver: 'process' }), []);
   assert.deepEqual(reportFor('/var/run/docker.sock'), []);
   assert.deepEqual(reportFor('/etc/localtime'), []);
+});
+
+test('a path above the bind mount of another service gets no new owner', () => {
+  const appWith = (service: string, source: string) => ({
+    service,
+    run: { image: 'app', volumes: [{ source, target: '/data' }] },
+  });
+  const web = appWith('web', '/data');
+  const ids = { owner: { uid: 0, gid: 0 }, remap: { uid: 200_000, gid: 300_000 } };
+  const found = { source: '/data', path: '/mnt/big', keepsOwner: false, ...ids };
+  const newOwnerBeside = (service: string, source: string) =>
+    unwritableMountsOf(web, [web, appWith(service, source)], [found])?.[0]?.new_owner;
+
+  for (const source of ['/data/db', '/mnt/big/db']) assert.equal(newOwnerBeside('db', source), undefined, source);
+  for (const source of ['/data/', '/database', 'data']) assert.equal(newOwnerBeside('db', source), '200000:300000');
+  assert.equal(newOwnerBeside('web', '/data/cache'), '200000:300000');
 });

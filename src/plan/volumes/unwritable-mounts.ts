@@ -1,8 +1,9 @@
 // Bind mounts to which an app can't write, because Docker has userns-remap and they belong to a user of the machine.
-// Guarantees: pure. Suggests no other owner for a path of the system.
+// Guarantees: pure. Suggests no other owner for a path of the system, or above the bind mount of another service.
 import { desiredOf } from '#model/apps/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, ServiceInstance, UnwritableMounts } from '#model/core/generated.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import type { UnwritablePath } from '#plan/core/unit.ts';
@@ -10,7 +11,7 @@ import { escapeInvisible, givesFullControl } from '#plan/grants/describe-access.
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { remappedOwner } from './id-remap.ts';
 
-type App = Pick<Assignment, 'run' | 'slot'>;
+type App = Pick<Assignment, 'run' | 'service' | 'slot'>;
 
 const maxMounts = 16;
 
@@ -29,17 +30,27 @@ export function writableBindMounts({ run, slot }: App): string[] {
 /** Returns what the agent reports for an instance; undefined while the paths of its node are unknown. */
 export function unwritableMountsOf(
   app: App,
+  appsOfNode: readonly App[],
   paths: readonly UnwritablePath[] | undefined,
 ): UnwritableMounts | undefined {
   const own = paths?.filter(({ source }) => writableBindMounts(app).includes(source));
   const appUid = Number.parseInt(app.run?.user ?? '', 10);
 
-  return own?.slice(0, maxMounts).map(({ keepsOwner, owner, path, remap }) => {
-    if (keepsOwner || isOfSystem(path)) return { path, uid: owner.uid };
+  return own?.slice(0, maxMounts).map(({ keepsOwner, owner, path, remap, source }) => {
+    const others = appsOfNode.filter(({ service }) => service !== app.service);
+    const hasOtherMount = others.some((other) => mountsBelow(other, path) || mountsBelow(other, normalizePath(source)));
+    if (keepsOwner || hasOtherMount || isOfSystem(path)) return { path, uid: owner.uid };
     // An app that starts as root can write whatever the owner is, or becomes that owner.
     const { gid, uid } = remappedOwner(remap, { uid: appUid || owner.uid, gid: owner.gid });
     return { path, uid: owner.uid, new_owner: `${uid}:${gid}` };
   });
+}
+
+/** Checks whether an app has a bind mount below a directory. Apps that share the directory itself need the same fix. */
+function mountsBelow({ run, slot }: App, directory: string): boolean {
+  const sources = (runOfSlot(run, slot)?.volumes ?? []).map(({ source }) => source);
+  const paths = sources.filter((source) => source.startsWith('/')).map(normalizePath);
+  return paths.some((path) => path !== directory && isWithin(path, directory));
 }
 
 function isOfSystem(path: string): boolean {

@@ -6,10 +6,17 @@ import { PhotonError } from '#model/core/errors.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 
 /**
- * Throws if the file exists, or if its directory can't be written. It creates the directory. Call it before the change
- * of the cluster: afterwards, the command can't run again to write the file.
+ * Throws if the path names a directory or an existing file, or if its directory can't be written. It creates the
+ * directory. Call it before the change of the cluster: afterwards, the command can't run again to write the file.
  */
 export async function refuseToOverwrite(file: string): Promise<void> {
+  const name = file.slice(file.lastIndexOf('/') + 1);
+  if (['', '.', '..'].includes(name))
+    throw new PhotonError('invalid_argument', 'this path names a directory, and the command writes a file', {
+      where: file,
+      next: 'Add the name of a new file to it',
+    });
+
   if (await lstat(file).catch(() => undefined))
     throw new PhotonError('already_exists', 'the file exists already, and this command never overwrites', {
       where: file,

@@ -1,6 +1,7 @@
 // The API over a real etcd: joining, certificates, records, and hostile input.
 import assert from 'node:assert/strict';
 import { createHash, generateKeyPairSync, type KeyObject, randomBytes, randomInt, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import type { ClientRequest } from 'node:http';
 import { Agent, request as httpsRequest, type RequestOptions } from 'node:https';
@@ -977,6 +978,28 @@ describe('the API for machines', () => {
     await store.transact([], [{ type: 'put', key, value: 'not JSON' }]);
     const { body } = await ask(serviceAsk());
     assert.equal((await recordAt(key))['fingerprint_sha256'], fingerprintSha256(String(body['cert_pem'])));
+  });
+
+  test("in a mesh that was turned on later, the certificate names the address of the API's own node", async (t) => {
+    const metaKey = keyOf(clusterId, 'cluster');
+    const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(Date.now()) };
+    t.after(() => put(metaKey, meta));
+    await put(metaKey, { ...meta, container_network: 'wireguard' });
+    for (const host of [2, 1]) {
+      const address = `10.212.0.${host}`;
+      const peer = { address, type: 'node', name: `node-${host}`, endpoint: `127.0.0.${host}` };
+      await put(keyOf(clusterId, 'peer', address), { ...peer, public_key: `${String(host).repeat(42)}A=` });
+    }
+
+    const certifies = async (address: string): Promise<boolean> => {
+      const socket = connect({ host: '127.0.0.1', port: api.address.port, ca: authorities.root.certPem });
+      await once(socket, 'secureConnect');
+      const certificate = socket.getPeerX509Certificate();
+      socket.destroy();
+      return certificate?.checkIP(address) !== undefined;
+    };
+    await waitFor('the new certificate', () => certifies('10.212.0.1'));
+    assert.equal(await certifies('10.212.0.2'), false);
   });
 
   test('no log line contains a token or a key', () => {

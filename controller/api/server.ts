@@ -126,6 +126,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     ...options,
     names,
     floating: clusterCache.floating,
+    meshAddressesOf: clusterCache.meshAddressesOf,
     requestTimeoutMs: options.requestTimeoutMs ?? 10_000,
     onRequest: async (request, response) => userApi.handle(request, response),
     nodeOf: (socket) => machines.callers.nodeOf(socket),

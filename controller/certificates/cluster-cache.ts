@@ -1,4 +1,5 @@
-// The API's copy of cluster records: the states of the authorities, revoked certificates, live controllers, nodes.
+// The API's copy of cluster records: the states of the authorities, revoked certificates, live controllers, nodes,
+// peers.
 // Guarantees: a record that becomes invalid keeps its previous content; while the store is unreachable, the last known
 // records stay in effect.
 // Callers must: call `close`.
@@ -13,10 +14,12 @@ import type {
   MasterKeys,
   Node,
   OidcSettings,
+  Peer,
   RevokedCertificate,
 } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { floatingAddressOf } from '#model/ingress/floating-address.ts';
+import { containerMeshOf } from '#model/network/wireguard.ts';
 import { sourceAddressesOf } from '#plan/install/ufw.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
@@ -43,6 +46,7 @@ class CachedRecords {
   oidc: Entry<OidcSettings> | undefined;
   readonly controllers = new Map<string, Controller>();
   readonly nodes = new Map<string, Entry<Node>>();
+  readonly peers = new Map<string, Peer>();
   readonly revoked = new Map<string, RevokedCertificate>();
 
   /** Stores a record. If it is invalid, its previous version stays. */
@@ -53,6 +57,7 @@ class CachedRecords {
     if (parsed.kind === 'master-keys') this.masterKeys = parsed.entry;
     if (parsed.kind === 'oidc') this.oidc = parsed.entry;
     if (parsed.kind === 'node') this.nodes.set(key, parsed.entry);
+    if (parsed.kind === 'peer') this.peers.set(key, parsed.entry.record);
     if (parsed.kind === 'controller') this.controllers.set(key, record as Controller);
     if (parsed.kind === 'revoked-certificate') this.revoked.set(key, record as RevokedCertificate);
   }
@@ -64,6 +69,14 @@ class CachedRecords {
     this.controllers.delete(key);
     this.revoked.delete(key);
     this.nodes.delete(key);
+    this.peers.delete(key);
+  }
+
+  /** Returns the addresses in a WireGuard mesh that was turned on later, of the nodes at these hosts. */
+  meshAddressesOf(hosts: readonly string[]): string[] {
+    if (containerMeshOf(this.meta) === undefined) return [];
+    const peers = this.peers.values().filter(({ endpoint }) => endpoint !== undefined && hosts.includes(endpoint));
+    return peers.map(({ address }) => address).toArray();
   }
 
   /** Returns the addresses from which the node with this key connects; none for the key of another record. */
@@ -83,8 +96,8 @@ export function openClusterCache(options: ClusterCacheOptions) {
     keyOf(clusterId, 'oidc'),
     prefixOf(clusterId, 'controller'),
   ];
-  const prefixes = [metaKey, caKey, prefixOf(clusterId, 'revoked-certificate'), prefixOf(clusterId, 'node')];
-  const mirror = openMirror(store, [...prefixes, ...keyringPrefixes], options);
+  const prefixes = (['revoked-certificate', 'node', 'peer'] as const).map((kind) => prefixOf(clusterId, kind));
+  const mirror = openMirror(store, [metaKey, caKey, ...prefixes, ...keyringPrefixes], options);
   const records = new CachedRecords();
   const { controllers, nodes, revoked } = records;
   let onAddresses: (() => void) | undefined;
@@ -110,6 +123,7 @@ export function openClusterCache(options: ClusterCacheOptions) {
     environment: () => records.meta?.environment,
     isHardened: () => records.meta?.hardened === true,
     floating: { current: () => floatingAddressOf(records.meta), onChange: subscriberOf(mirror, [metaKey]) },
+    meshAddressesOf: (hosts: readonly string[]) => records.meshAddressesOf(hosts),
 
     /**
      * Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or

@@ -10,6 +10,7 @@ import { parseListen } from '#platform/net/health-server.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
 import type { BasePorts } from '#platform/ports.ts';
 import { commandLine } from '#model/core/advice.ts';
+import { sameJson } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
 import { addressKindOf, isLoopback, isUnspecified } from '#model/core/address.ts';
 import { isUnexpired } from '#pki/ca/authority.ts';
@@ -37,6 +38,8 @@ export interface ListenerOptions extends BasePorts {
   names: readonly string[];
   /** The cluster's floating address. */
   floating: { current(): string | undefined; onChange(handler: () => void): void };
+  /** Returns the addresses at which VPN devices reach a controller that is advertised at these hosts. */
+  meshAddressesOf: (hosts: readonly string[]) => string[];
   authorities: CaDirectory;
   /** From the first byte of a request to its last. */
   requestTimeoutMs: number;
@@ -141,6 +144,7 @@ function advertisedHosts(listen: string, names: readonly string[], floating: str
 interface Credentials {
   context: SecureContextOptions;
   issuer: Authority;
+  meshAddresses: string[];
   notBefore: number;
   renewAt: number;
 }
@@ -155,7 +159,8 @@ function issuingTimeOf(issuer: Authority, nowMs: number): number {
 }
 
 /** Issues the API's server certificate with a new key. Logs an error if its CA is not valid now. */
-function credentialsOf({ authorities, clock, floating, listen, log, names, random }: ListenerOptions): Credentials {
+function credentialsOf(options: ListenerOptions): Credentials {
+  const { authorities, clock, floating, listen, log, names, random } = options;
   const { privateKey, privateKeyPem } = generateKey();
   const nowMs = clock.now();
   const issuer = issuerOf(authorities, nowMs);
@@ -167,7 +172,10 @@ function credentialsOf({ authorities, clock, floating, listen, log, names, rando
 
   // A single name that an external CA may not certify makes its clients refuse the certificate. The cluster needs the
   // advertised ones.
-  const certifiableNames = ownNames(parseListen(listen).host).filter((name) => mayCertify(issuer, name));
+  const meshAddresses = ownMeshAddresses(options);
+  const certifiableNames = [...ownNames(parseListen(listen).host), ...meshAddresses].filter((name) =>
+    mayCertify(issuer, name),
+  );
   const subjectNames = [
     ...new Set(
       [...certifiableNames, ...advertisedHosts(listen, names, floating.current()), floating.current() ?? []].flat(),
@@ -184,7 +192,11 @@ function credentialsOf({ authorities, clock, floating, listen, log, names, rando
     cert: issued.certPem + authorities.chainPem(issuer) + authorities.rootOf(issuer).certPem,
     ca: [...new Set(authorities.generations().map(({ root }) => root.certPem))],
   };
-  return { context, issuer, notBefore: issued.notBefore, renewAt: renewalAt(issued, random.next()) };
+  return { context, issuer, meshAddresses, notBefore: issued.notBefore, renewAt: renewalAt(issued, random.next()) };
+}
+
+function ownMeshAddresses({ floating, listen, meshAddressesOf, names }: ListenerOptions): string[] {
+  return meshAddressesOf(advertisedHosts(listen, names, floating.current()));
 }
 
 /** Returns the signing CA; until the store has named it, the oldest valid one here, which most machines know. */
@@ -211,7 +223,10 @@ export function addressesOf(): string[] {
   return all.filter(({ scopeid }) => !scopeid).map(({ address }) => address);
 }
 
-/** Replaces the certificate when it is due or not valid yet, and after each change of the authorities. */
+/**
+ * Replaces the certificate when it is due or not valid yet, and after each change of the authorities, or of this
+ * machine's address in the mesh.
+ */
 function renewCredentials(
   options: ListenerOptions,
   listener: HttpsListener,
@@ -235,7 +250,8 @@ function renewCredentials(
   };
   const renewIfDue = (): void => {
     const timeMs = issuingTimeOf(current.issuer, clock.now());
-    if (hasFailed || timeMs < current.notBefore || timeMs >= current.renewAt) renew();
+    const hasOtherAddress = !sameJson(ownMeshAddresses(options), current.meshAddresses);
+    if (hasFailed || hasOtherAddress || timeMs < current.notBefore || timeMs >= current.renewAt) renew();
   };
 
   const timer = repeat(clock, renewalCheckMs, 'api_certificate', renewIfDue);

@@ -40,6 +40,12 @@ const button = (page: Page, name: string) => page.getByRole('button', { name, ex
 const curl = (path: string, flags = '', host = inVpn): Promise<Output> =>
   laptop.run(`curl -fsS -m 5 -u family:${passwords.family} -H 'Host: files.internal' ${flags} http://${host}/${path}`);
 
+/** Waits until the dashboard responds in the VPN, with a certificate for that address. */
+const dashboardResponds = (): Promise<unknown> =>
+  laptop.waitFor('the dashboard', async () =>
+    (await laptop.must(`curl -fsS -m 5 --cacert /root/ca.crt https://${inVpn}:8443/`)).includes('<title>PhotonCloud'),
+  );
+
 const connects = async (from: Machine, host: string, port: number): Promise<boolean> =>
   (await from.run(`timeout 3 bash -c '</dev/tcp/${host}/${port}'`)).code === 0;
 
@@ -178,7 +184,8 @@ test('the QR code connects a laptop to the app, and its private key stays in the
 });
 
 test('the laptop reaches the dashboard, and no other port or address of the server', async () => {
-  assert.match(await laptop.must(`curl -fsSk https://${inVpn}:8443/`), /<title>PhotonCloud/);
+  await laptop.write('/root/ca.crt', await ctl('cluster', 'cert', 'root'));
+  await dashboardResponds();
 
   const gateway = (
     await server.must('docker network inspect bridge --format "{{(index .IPAM.Config 0).Gateway}}"')
@@ -297,5 +304,5 @@ test('a device reaches the routes of a second node, which gets no way to the por
 test('after a reboot of the server, the device connects as before', async () => {
   await server.reboot();
   await laptop.waitFor('the app', () => outputOf(curl('')));
-  await laptop.waitFor('the dashboard', () => laptop.must(`curl -fsSk -m 5 https://${inVpn}:8443/`));
+  await dashboardResponds();
 });

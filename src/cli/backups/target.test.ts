@@ -37,6 +37,7 @@ test('a directory that no node has is refused, and one that some nodes lack is s
 
   await assert.rejects(add('/mnt/bakup/x'), { code: 'invalid_argument', message: /bakup.x on n1, n2;.*ask node.n3/ });
   await assert.rejects(add('/mnt/unmounted/x'), { code: 'invalid_argument', message: /unmounted.x on n1, n2;/ });
+  await assert.rejects(add('/mnt/new'), { next: /^Create or mount the directory .* command line with --skip-test$/ });
   assert.equal(await savedLocation(), undefined);
 
   assert.equal(await add('/mnt/backup/'), 0);

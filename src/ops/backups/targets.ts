@@ -176,7 +176,7 @@ interface DirectorySearch {
 }
 
 const directoryAdvice =
-  "Correct the path, or create or mount it there as root. A node's policy can also hide it from this test";
+  "Create or mount the directory there as root, or correct the path. A node's policy can also hide it from this test";
 
 /** Asks each node whether it has a directory. Only the driver for containers can search for one. */
 async function findDirectory(context: AgentsContext, path: string): Promise<DirectorySearch> {
@@ -226,7 +226,7 @@ async function testNewDirectory(
   const causes = [missingOn(path, search), ...search.unknown];
   throw new PhotonError('invalid_argument', `nothing was saved: ${causes.join('; ')}`, {
     where: `backup-target/${name}`,
-    next: `${directoryAdvice}. To save it anyway, use --skip-test`,
+    next: `${directoryAdvice}. To save it anyway, use the command line with --skip-test`,
   });
 }
 

@@ -162,6 +162,8 @@ test('node add passes on the apt repository of PhotonCloud, unless the machine c
   assert.match(output, /WARN cannot use this machine's apt repository/);
   await two.must(`test ! -e ${sourceFile}; test ! -e ${keyFile}`);
 
+  // As after an interrupted command.
+  await two.write(keyFile, 'key\n');
   await one.write(sourceFile, '# source\n');
   await ctl(`node add root@${two.ip} --roles ingress`);
   assert.equal(await two.must(`runuser -u _apt cat ${keyFile} ${sourceFile}`), 'key\n# source\n');

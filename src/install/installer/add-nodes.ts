@@ -13,6 +13,7 @@ import { readRecords } from '#ops/store/read.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import {
   describeScript,
+  findRepositoryScript,
   nodeOfRemote,
   packagesScript,
   readRemote,
@@ -225,8 +226,7 @@ async function copyAptRepository(shell: RootShell, say: (line: string) => void):
   const key = await diskFiles.read(keyFile);
   const source = await diskFiles.read(sourceFile);
   if (key === undefined || source === undefined) return;
-  const lacksFiles = `command -v apt-get >/dev/null && [ ! -e ${sourceFile} ] && [ ! -e ${keyFile} ]`;
-  if (!(await shell.run(`if ${lacksFiles}; then echo missing; fi`)).includes('missing')) return;
+  if (!(await shell.run(findRepositoryScript(keyFile, sourceFile))).includes('missing')) return;
 
   await shell.run(writeScript(keyFile), key);
   await shell.run(writeScript(sourceFile), source);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { findToolsScript, packagesScript } from '#plan/install/node-add.ts';
+import { findRepositoryScript, findToolsScript, packagesScript } from '#plan/install/node-add.ts';
 
 /** Notes the last argument of each call, and lacks the package `$ABSENT`. */
 const apt = `#!/bin/sh
@@ -49,4 +49,23 @@ test('a library for 32-bit programs does not count as installed', () => {
   const env = { PATH: `${directory.path}:/usr/bin:/bin` };
   const { stdout } = spawnSync('sh', ['-c', script], { env, encoding: 'utf8' });
   assert.equal(stdout, 'libz.so.1=yes\nlibm.so.6=yes\nsh=yes\n');
+});
+
+test('the apt repository is missing until a source has it, even if an interrupted command has left its key', () => {
+  const isMissingWith = (...files: string[]): boolean => {
+    using directory = mkdtempDisposableSync(join(tmpdir(), 'photoncloud-apt-'));
+    const at = (name: string): string => join(directory.path, name);
+    mkdirSync(at('sources.list.d'));
+    writeFileSync(at('apt-get'), apt, { mode: 0o755 });
+    for (const file of files) writeFileSync(at(file), `Signed-By: ${at('key.asc')}\n`);
+
+    const script = findRepositoryScript(at('key.asc'), at('sources.list.d/own.sources'));
+    const env = { PATH: `${directory.path}:/usr/bin:/bin` };
+    return spawnSync('sh', ['-ec', script], { env, encoding: 'utf8' }).stdout === 'missing\n';
+  };
+
+  assert.equal(isMissingWith(), true);
+  assert.equal(isMissingWith('key.asc', 'sources.list.d/own.sources~'), true);
+  for (const source of ['sources.list.d/own.sources', 'sources.list.d/mirror.sources', 'sources.list'])
+    assert.equal(isMissingWith('key.asc', source), false, source);
 });

@@ -39,12 +39,17 @@ const tools = [...Object.keys(packageOf), ...optionalPackages.map(({ tool }) => 
 const maxSkewS = 30;
 
 const describeMachine = embed(import.meta, './describe-machine.sh');
+const findRepository = embed(import.meta, './find-repository.sh');
 const findTools = embed(import.meta, './find-tools.sh');
 const installPackages = embed(import.meta, './install-packages.sh');
 
 /** Returns a script that prints `NAME=yes` for each of these commands and shared libraries that a machine has. */
 export const findToolsScript = (names: readonly string[]): string =>
   withVariables(findTools, { tools: names.join(' ') });
+
+/** Returns a script that prints `missing` if a machine has apt, but no source for the repository with these files. */
+export const findRepositoryScript = (keyFile: string, sourceFile: string): string =>
+  withVariables(findRepository, { key_file: keyFile, source_file: sourceFile });
 
 /** Prints what `readRemote` reads. Changes nothing. */
 export const describeScript = [

@@ -5,14 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
+import { formatVersion } from '#model/store/format.ts';
 import { ctl, testContext } from '#cli/testing/context.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { putAs } from '#ops/testing/context.ts';
 
 /** Returns the context of a cluster with one machine, after `network enable`. */
-async function oneServer(): Promise<ReturnType<typeof testContext>> {
+async function oneServer(format = formatVersion): Promise<ReturnType<typeof testContext>> {
   const context = testContext();
   const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z' };
-  await putAs(context, keyOf('demo', 'cluster'), { ...meta, container_network: 'wireguard' });
+  await putAs(context, keyOf('demo', 'cluster'), { ...meta, format, container_network: 'wireguard' });
   await putAs(context, keyOf('demo', 'node', 'a'), { node_id: 'a', ip: '192.0.2.1', roles: ['ingress'] });
   const peer = { address: '10.212.0.1', type: 'node', name: 'a', endpoint: '192.0.2.1' };
   await putAs(context, keyOf('demo', 'peer', peer.address), { ...peer, public_key: `${'a'.repeat(42)}A=` });
@@ -27,6 +29,30 @@ test("a device dials the node's own address, and finds the dashboard and the rou
   assert.equal(await ctl(context, 'network', 'peer', 'add', 'laptop'), 0);
   assert.match(context.printed.out, /^Endpoint = 192\.0\.2\.1:51830$/m);
   assert.match(context.printed.err, /dashboard +https:\/\/10\.212\.0\.1:8443\n.*resolve to 10\.212\.0\.1\n/);
+});
+
+test('until the upgrade from format 3 is finished, no device is added', async () => {
+  await assert.rejects(ctl(await oneServer(3), 'network', 'peer', 'add', 'laptop'), {
+    code: 'unsupported',
+    next: /cluster upgrade --finish/,
+  });
+});
+
+test('the list marks a device whose node has left the mesh', async () => {
+  const context = await oneServer();
+  await ctl(context, 'network', 'peer', 'add', 'laptop');
+  const phone = { address: '10.212.0.9', type: 'device', name: 'phone', public_key: `${'p'.repeat(42)}A=` };
+  await putAs(context, keyOf('demo', 'peer', phone.address), phone);
+
+  await ctl(context, 'network', 'peer', 'list');
+  assert.deepEqual(context.printed.out.match(/\w+(?=[ -]+no longer works)/g), ['phone']);
+});
+
+test('if --out names a directory, no device is added', async () => {
+  const context = await oneServer();
+  for (const out of ['missing/', 'missing/.', 'missing/..'])
+    await assert.rejects(ctl(context, 'network', 'peer', 'add', 'laptop', '--out', out), { code: 'invalid_argument' });
+  assert.equal((await readRecords(context, 'peer')).length, 1);
 });
 
 test('with a device, the range of the mesh cannot change', async () => {

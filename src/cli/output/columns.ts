@@ -456,7 +456,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
     NAME: 'name',
     OWNER: (r) => r.owner?.user ?? '',
     ENDPOINT: 'endpoint',
-    VIA: 'via',
+    VIA: (r) => r.via ?? (r.type === 'device' ? 'no longer works: delete it, and add it again' : ''),
     PUBLIC_KEY: { wide: 'public_key' },
   },
   'container-range': { RANGE: 'range', NODE: 'node_id' },

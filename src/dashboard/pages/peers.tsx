@@ -25,14 +25,13 @@ function usePairing(): ReactNode {
   );
 }
 
-/** Shows an operator how a cluster without peers gets a VPN. */
-function NoPeers() {
+/** Returns the action that turns the mesh on; undefined unless the user may, and the cluster has no mesh. */
+function useEnabling(): ReactNode {
   const [cluster] = useRecords('cluster').data ?? [];
-  if (!useMay('enableNetwork') || !cluster) return null;
+  if (!useMay('enableNetwork') || !cluster || hasMesh(cluster)) return undefined;
 
-  const isOn = hasMesh(cluster);
   const notes = ['you can then pair devices', 'containers on different nodes connect through it', 'no app restarts'];
-  const enable = (
+  return (
     <Action
       label="Turn on WireGuard"
       title="Turn on the WireGuard mesh"
@@ -42,20 +41,34 @@ function NoPeers() {
       command={commandLine('enableNetwork')}
     />
   );
+}
+
+/** Shows an operator how a cluster without peers gets a VPN. */
+function NoPeers() {
+  const [cluster] = useRecords('cluster').data ?? [];
+  const enabling = useEnabling();
+  if (!useMay('enableNetwork') || !cluster) return null;
+
   return (
-    <Section title="WireGuard mesh" actions={!isOn && enable}>
+    <Section title="WireGuard mesh" actions={enabling}>
       <p className="muted">
-        {isOn ? 'Waiting for the first machine.' : 'It is a VPN for phones and laptops.'} Each machine needs the package
-        wireguard-tools.
+        {hasMesh(cluster) ? 'Waiting for the first machine.' : 'It is a VPN for phones and laptops.'} Each machine needs
+        the package wireguard-tools.
       </p>
     </Section>
   );
+}
+
+/** Returns the name of a peer, with a note if it is a device whose node has left the mesh. */
+function labelOf({ name, type, via }: RecordOf<'peer'>): string {
+  return type === 'device' && via === undefined ? `${name} (no longer works: delete it, and pair it again)` : name;
 }
 
 /** Lists the peers of the WireGuard mesh. */
 export function Peers() {
   const { data: peers } = useRecords('peer');
   const pairing = usePairing();
+  const enabling = useEnabling();
   const caller = useCurrentUser().data?.name;
   // The role that adds devices also deletes those of other users.
   const isOperator = useMay('addDevice');
@@ -64,20 +77,20 @@ export function Peers() {
   if (!peers) return null;
   if (peers.length === 0) return <NoPeers />;
   return (
-    <Section title="WireGuard mesh" note={peers.length} actions={pairing}>
+    <Section title="WireGuard mesh" note={peers.length} actions={pairing ?? enabling}>
       <Table
         label="peers"
         rows={peers}
         keyOf={({ address }) => address}
         textOf={({ address, endpoint, name, owner, type }) => [name, type, owner?.user, address, endpoint].join(' ')}
         columns={[
-          { title: 'Peer', cell: ({ name }) => name },
+          { title: 'Peer', cell: labelOf },
           { title: 'Type', cell: ({ owner, type }) => (owner ? `${type} of ${owner.user}` : type) },
           { title: 'Address', kind: 'detail', cell: ({ address }) => address },
           {
             title: 'Endpoint',
             kind: 'detail',
-            cell: ({ endpoint, via }) => <span className="muted">{endpoint ?? `dials ${via}`}</span>,
+            cell: ({ endpoint, via }) => <span className="muted">{endpoint ?? (via && `dials ${via}`)}</span>,
           },
           { title: 'Actions', kind: 'actions', cell: (peer) => mayDelete(peer) && <DeleteDevice peer={peer} /> },
         ]}
@@ -102,7 +115,7 @@ export function OwnDevices({ user }: { user: string }) {
         textOf={({ address, name }) => `${name} ${address}`}
         empty={<Empty title="No devices yet">A paired phone or laptop reaches your private apps by WireGuard.</Empty>}
         columns={[
-          { title: 'Device', cell: ({ name }) => name },
+          { title: 'Device', cell: labelOf },
           { title: 'Address', kind: 'detail', cell: ({ address }) => address },
           { title: 'Actions', kind: 'actions', cell: (peer) => <DeleteDevice peer={peer} /> },
         ]}

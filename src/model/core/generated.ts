@@ -6155,7 +6155,7 @@ export interface Peer {
    */
   endpoint?: Ip;
   /**
-   * Of a device: the `address` of the node that it dials.
+   * Of a device: the `address` of the node that it dials. Absent: that node has left the mesh, and the device no longer works.
    */
   via?: Ip;
   /**

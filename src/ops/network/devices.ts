@@ -10,10 +10,14 @@ import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { listKind, readEntries, readRecords } from '#ops/store/read.ts';
 import type { Revocation } from '#model/access/revocation.ts';
+import { oldestFormat } from '#model/store/format.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { assignAddress, peersIn } from '#plan/network/wireguard/addresses.ts';
 import { apiPortsAt } from '#plan/network/wireguard/device-ports.ts';
 import { ownedBy } from '#plan/network/wireguard/device-owners.ts';
+
+/** An agent of an older format admits no device to a mesh that was turned on later. */
+const firstFormatWithLaterDevices = 4;
 
 /** What a device needs for its configuration. */
 export interface AddedDevice {
@@ -33,7 +37,8 @@ export interface AddedDevice {
 
 /**
  * Adds a device to the WireGuard mesh. It belongs to `user`; by default to the caller, if that is an invited user. Throws
- * `unsupported` without a mesh, `invalid_argument`, `already_exists`, and `not_found` if no controller runs on a node.
+ * `unsupported` without a mesh that admits devices, `invalid_argument`, `already_exists`, and `not_found` if no
+ * controller runs on a node.
  * @role operator, changes
  */
 export async function addDevice(
@@ -46,6 +51,8 @@ export async function addDevice(
     throw new PhotonError('unsupported', 'could not add the device: the cluster has no WireGuard mesh yet', {
       next: advise`Install the package wireguard-tools on each machine, then run: ${commandFor('enableNetwork')}`,
     });
+  refuseOlderAgents(meta);
+
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
   const ingressNodes = (await readRecords(context, 'node')).flatMap(({ node_id: id, roles }) =>
     roles?.includes('ingress') ? [id] : [],
@@ -95,6 +102,18 @@ export async function addDevice(
     const added = { name, address: record.address, range, via: gatewayInfo, dashboards, ingress };
     return { ...added, ...(owner && { owner: owner.record.name }) };
   });
+}
+
+/** Throws `unsupported` if the mesh was turned on later, and the upgrade of the cluster is not finished. */
+function refuseOlderAgents(meta: ClusterMeta): void {
+  if (wireguardRangeOf(meta) !== undefined || (meta.format ?? oldestFormat) >= firstFormatWithLaterDevices) return;
+  throw new PhotonError(
+    'unsupported',
+    'could not add the device: this mesh admits none until the upgrade is finished',
+    {
+      next: advise`To finish it: ${commandFor('finishUpgrade')}`,
+    },
+  );
 }
 
 /**

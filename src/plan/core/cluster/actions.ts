@@ -14,7 +14,7 @@ export const clusterActionKinds = {
   ca_step: 'continue the rotation of the CA',
   node_update: 'update a node: state, intent, conditions',
   range_write: 'give a node the range for its containers, or release it',
-  peer_write: 'add a node to the WireGuard mesh for containers, or remove it',
+  peer_write: 'add a node to the WireGuard mesh for containers, or remove it, and disconnect its devices',
   peer_delete: 'remove a deleted node from the WireGuard mesh',
   instances_lost: 'mark an instance of a lost node as unhealthy',
   grant_pin: 'record the image of a grant',

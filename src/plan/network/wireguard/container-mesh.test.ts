@@ -68,6 +68,24 @@ test('the peers follow another range, and go when the mesh is turned off; in the
   assert.deepEqual(settle(cluster), []);
 });
 
+test('a device stays when the mesh is turned off, and dials no node of a later one', () => {
+  const cluster = begin();
+  settle(cluster);
+  const phone = { address: '10.212.255.254', type: 'device', name: 'phone', public_key: keyOf('p') } as const;
+  const storedPhone = () => cluster.tables.peers.get(phone.address)?.record;
+  cluster.put('peer', { ...phone, via: '10.212.0.1' }, phone.address);
+  settle(cluster);
+  assert.equal(storedPhone()?.via, '10.212.0.1');
+
+  change(cluster, { container_network: 'none' });
+  settle(cluster);
+  assert.deepEqual(storedPhone(), phone);
+
+  change(cluster, { container_network: 'wireguard' });
+  assert.deepEqual(settle(cluster).slice(0, 2), both);
+  assert.deepEqual(storedPhone(), phone);
+});
+
 test('a node counts as connected only if both ends are alive and say so', () => {
   const cluster = begin();
   const progress = (): string => Object.values(meshProgressOf(cluster.tables, 'a')).join(' | ');

@@ -8,7 +8,7 @@ import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { containerMeshOf, isInRange } from '#model/network/wireguard.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
-import { remove } from '#plan/core/cluster/context.ts';
+import { remove, replace } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { assignAddress, byAddress, type Peers } from './addresses.ts';
 import { firstWireguardState, type WireguardState } from './peers.ts';
@@ -16,7 +16,8 @@ import { firstWireguardState, type WireguardState } from './peers.ts';
 /**
  * Plans the peer records of a WireGuard mesh that was turned on later, only for calls between containers. Each node
  * that reports a key gets exactly one peer. A node loses its peer if the mesh is off, if it has no key, or if its
- * address is outside the range. Plans nothing in a cluster that uses WireGuard for all its traffic.
+ * address is outside the range. The devices that dial it then lose their `via`, which shows users that they no longer
+ * work. Plans nothing in a cluster that uses WireGuard for all its traffic.
  */
 export function planContainerMesh({ clusterId, invalid, meta, nodes, peers }: ClusterTables): ClusterAction[] {
   if (meta?.record.container_network === undefined || meta.record.network === 'wireguard') return [];
@@ -27,6 +28,13 @@ export function planContainerMesh({ clusterId, invalid, meta, nodes, peers }: Cl
   const planWrite = (reason: string, write: RecordWrite): void => {
     actions.push({ kind: 'peer_write', key: write.key, reason, writes: [write], guards: [] });
   };
+
+  const addresses = new Set([...unreadable, ...knownPeers.valid.map(({ record }) => record.address)]);
+  for (const entry of knownPeers.valid) {
+    const { via, ...device } = entry.record;
+    if (via === undefined || addresses.has(via)) continue;
+    planWrite(`the node that the device ${device.name} dials has left the mesh`, replace(entry, device));
+  }
 
   for (const { record: node } of [...nodes.values()].sort((a, b) => (a.key < b.key ? -1 : 1))) {
     const [peer, ...duplicates] = knownPeers.valid.filter(

@@ -113,7 +113,7 @@ export function withNodeReport(
     ...(report.pools && { pools: report.pools }),
     ...(api_port !== undefined && { api_port }),
     ...(ingress_revision !== undefined && { ingress_revision }),
-    ...(caddy && { caddy: { listen: caddy.listen, features: caddy.features } }),
+    ...(caddy && { caddy: knownFieldsOf(caddy) }),
     ...(report.streams && { streams: report.streams }),
     ...(report.local_names && { local_names: report.local_names }),
     ...(floating && { floating: { address: floating.address, state: floating.state, since: floating.since } }),
@@ -127,6 +127,19 @@ export function withNodeReport(
   // After a reinstallation the machine has a new id. With the id of another node, it could block that node's ports.
   if (machine_id !== undefined && machine_id !== next.machine_id && !isTaken(machine_id)) next.machine_id = machine_id;
   return sameJson(next, record) ? record : next;
+}
+
+type CaddyReport = NonNullable<NodeReport['caddy']>;
+
+/** Leaves out the fields that only a newer or a hostile agent reports. */
+function knownFieldsOf(caddy: CaddyReport): CaddyReport {
+  const { features, listen, unusable_certificates: certificates, unusable_routes: routes } = caddy;
+  return {
+    listen,
+    features,
+    ...(certificates && { unusable_certificates: certificates.map(({ host, problem }) => ({ host, problem })) }),
+    ...(routes && { unusable_routes: routes }),
+  };
 }
 
 /** Conditions that the controller writes; all others belong to the agent and stay. */

@@ -275,3 +275,25 @@ test('a node states its architecture once, and its system and devices as they ch
   ]);
   assert.deepEqual(after({ arch: 'amd64', system: 'debian 13' }), ['arm64', 'debian 13', undefined]);
 });
+
+test('the record of a node has its unusable routes and certificates while it reports them, and no unknown field', () => {
+  const { cluster } = begin();
+  const after = (caddy: NonNullable<NodeReport['caddy']>): unknown => {
+    confirm(cluster, { caddy });
+    cluster.copyReports();
+    return cluster.node('a')?.caddy;
+  };
+  const healthy = { listen: [':443'], features: [] };
+  const expired = { host: 'shop.example', problem: 'it has expired' };
+  // A new field of the schema fails the compilation here.
+  const faulty: Required<NonNullable<NodeReport['caddy']>> = {
+    ...healthy,
+    unusable_certificates: [expired],
+    unusable_routes: ['shop'],
+  };
+  assert.deepEqual(after(faulty), faulty);
+  assert.deepEqual(after(healthy), healthy);
+
+  const unknown = { padding: 'x' };
+  assert.deepEqual(after({ ...faulty, ...unknown, unusable_certificates: [{ ...expired, ...unknown }] }), faulty);
+});
